@@ -15,8 +15,8 @@ test('status names an adopted project that has a bridge, its own or a shared one
   );
 });
 
-test('status names written rules that a container lacks, until the user has changed or removed them', () => {
-  const text = "weir.ingress: 'web:80/tcp'";
+test('status names written rules that a container lacks, until the user has changed them', () => {
+  const text = "services: { db: { labels: { weir.ingress: 'web:80/tcp' } } }";
   const service = {
     name: 'db',
     path: '/shop/c.yaml',
@@ -35,13 +35,32 @@ test('status names written rules that a container lacks, until the user has chan
   assert.deepEqual(lines({}, text), [
     'the rules for db in /shop/c.yaml are not in force: run docker compose up -d in /shop',
   ]);
+  assert.match(lines({}, text.replace('db', 'other')).join(), /have vanished/);
   const old = { 'weir.ingress': 'all' };
   assert.deepEqual([lines(old, text).length, lines({}, `${text} # checked`).length], [1, 1]);
   for (const [labels, file] of [
     [service.labels, text],
     [old, `${text}, all`],
-    [{}, ''],
     [{ [PROJECT]: 'blog' }, text],
   ] as const)
     assert.deepEqual(lines(labels, file), []);
+});
+
+test('status warns when written rules have vanished, also while the container still has them', () => {
+  const rules = { 'weir.ingress': 'web:80/tcp', 'weir.egress': 'none' };
+  const services = [{ name: 'db', path: '/shop/o.yaml', labels: rules, digest: '' }];
+  const own = { [PROJECT]: 'shop', [SERVICE]: 'db', [`${PROJECT}.config_files`]: 'c.yaml,/shop/o.yaml' };
+  const status = (labels: object, base: string): string =>
+    ruleDifferences(
+      [{ project: 'shop', folder: '/shop', command: '', services }],
+      [{ name: 'db', labels: { ...own, ...labels } }],
+      (path) => (path === '/shop/c.yaml' ? base : ''),
+    ).join();
+  for (const labels of [{}, { 'weir.ingress': 'all' }, rules])
+    assert.match(
+      status(labels, 'services:'),
+      /rules for db in \/shop\/o.yaml have vanished: .*--override.*--forget/,
+    );
+  assert.match(status({}, ''), /vanished/);
+  for (const base of [JSON.stringify(rules), 'include: [a.yaml]', '']) assert.equal(status(rules, base), '');
 });

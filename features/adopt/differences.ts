@@ -4,14 +4,19 @@
  * - "Moves": runs of `weir adopt` that have begun to replace a project's networks, and have not finished.
  * - Adopted projects, which `weir adopt` has switched from Docker's bridge to weir. On a bridge again, no rule applies.
  * - "Written rules": labels that `weir policy suggest` has put into Compose files. They take effect only when the user
- *   recreates the containers.
+ *   recreates the containers, and they vanish with the file, as after a new clone.
  */
 import { createHash } from 'node:crypto';
-import type { api } from '../../base/core/index.ts';
+import { resolve } from 'node:path';
+import { type api, remembering } from '../../base/core/index.ts';
+import { labelIn, parseContent } from './compose/marked-lines.ts';
 import { shellWord } from './compose/shell-word.ts';
 
 const PROJECT = 'com.docker.compose.project';
 const SERVICE = 'com.docker.compose.service';
+const CONFIG_FILES = 'com.docker.compose.project.config_files';
+/** The most files in a cache. */
+const MAX_FILES = 16;
 
 interface Labelled {
   name: string;
@@ -43,10 +48,45 @@ export function bridgeDifferences(
   });
 }
 
+type WrittenService = api.WrittenRules['services'][number];
+
+/** The written rules of a service are `waiting` for a new container, or have `vanished` from the files. */
+type RuleState = 'in force' | 'waiting' | 'vanished';
+
+/** Returns the content of a Compose file; empty if it is not YAML. It is cached, because the comparison repeats. */
+const contentOf = remembering((text: string): object => {
+  try {
+    return parseContent(text) ?? {};
+  } catch {
+    return {};
+  }
+}, MAX_FILES);
+
 /**
- * Returns a message for each project whose written rules are not in force. `read` returns the text of a file, or '' if
- * it is missing. While the file is as weir has written it, containers must have exactly those labels. After the user
- * has edited it, any rules suffice, and are expected only as long as the file has some.
+ * Compares the labels of one container with the written ones. While the file is as weir has written it, they must be
+ * equal. After the user has edited it, any value suffices, and the label may be in any file of the project.
+ */
+function ruleState(
+  { name, path, digest, labels: wanted }: WrittenService,
+  labels: Record<string, string>,
+  read: (path: string) => string,
+): RuleState {
+  const [text, keys] = [read(path), Object.keys(wanted)];
+  if (createHash('sha256').update(text).digest('hex') === digest)
+    return keys.every((key) => labels[key] === wanted[key]) ? 'in force' : 'waiting';
+  const lacking = keys.filter((key) => !(key in labels));
+  const isInFile = (key: string): boolean => labelIn(contentOf(text), name, key) !== undefined;
+  if (lacking.length > 0) return lacking.every(isInFile) ? 'waiting' : 'vanished';
+  // The container has its rules, but the next one may not. Files that the agent cannot see, or that refer to others,
+  // prove nothing.
+  const all = [text, ...(labels[CONFIG_FILES]?.split(',') ?? []).map(read)].join('\n');
+  if (all.trim() === '' || /^\s*(include|extends|label_file):/m.test(all)) return 'in force';
+  return keys.every((key) => all.includes(key)) ? 'in force' : 'vanished';
+}
+
+/**
+ * Returns messages for the projects whose written rules are not in force, or have vanished. `read` returns the text of
+ * a file, or '' if it is missing.
  */
 export function ruleDifferences(
   written: readonly api.WrittenRules[],
@@ -54,28 +94,29 @@ export function ruleDifferences(
   read: (path: string) => string,
 ): string[] {
   return written.flatMap(({ project, folder, command, services }) => {
-    const lacking = services.filter(({ name, path, digest, labels: wanted }) => {
-      const containers = running.filter(
-        ({ labels = {} }) => labels[PROJECT] === project && labels[SERVICE] === name && !isOneOff(labels),
-      );
-      // The service's containers that lack a written label, or have another value for it.
-      const outdated = containers.filter(({ labels = {} }) =>
-        Object.entries(wanted).some(([key, value]) => labels[key] !== value),
-      );
-      if (outdated.length === 0) return false;
-      const text = read(path);
-      if (createHash('sha256').update(text).digest('hex') === digest) return true;
-      // The user has edited the file. It counts as still having the rules if it has the start of each label's value.
-      const hasNone = ({ labels = {} }: Labelled): boolean =>
-        Object.keys(wanted).every((key) => !(key in labels));
-      return (
-        outdated.some(hasNone) &&
-        Object.values(wanted).every((value) => text.includes(value.split(/[\n,$]/)[0]!))
-      );
-    });
-    if (lacking.length === 0) return [];
-    const names = lacking.map(({ name }) => name).join(', ');
-    return `the rules for ${names} in ${lacking[0]!.path} are not in force: run ${command} in ${folder}`;
+    const readOnce = remembering((path: string) => read(resolve(folder, path)), MAX_FILES);
+    const containers = running
+      .map(({ labels = {} }) => labels)
+      .filter((labels) => labels[PROJECT] === project && !isOneOff(labels));
+    const states = services.map((service) =>
+      containers
+        .filter((labels) => labels[SERVICE] === service.name)
+        .map((labels) => ruleState(service, labels, readOnce)),
+    );
+    const message = (state: RuleState, text: string): string[] => {
+      const found = services.filter((_service, at) => states[at]!.includes(state));
+      return found.length === 0
+        ? []
+        : [`the rules for ${found.map(({ name }) => name).join(', ')} in ${found[0]!.path} ${text}`];
+    };
+    const suggest = `weir policy suggest --project ${shellWord(project)}`;
+    return [
+      ...message('waiting', `are not in force: run ${command} in ${folder}`),
+      ...message(
+        'vanished',
+        `have vanished: write them again with ${suggest} --override in ${folder}, or do without them with ${suggest} --forget`,
+      ),
+    ];
   });
 }
 

@@ -33,6 +33,7 @@ const adoptionSubsystem = defineSubsystem({
         bridgeDefaults: Object.keys(dockerd.current().networkOptions.get('bridge') ?? {}),
         projects: await records.projects(),
         moves: await records.moves(),
+        rules: await records.rules(),
       }),
       changeAdoption: async (call) => {
         const change = call.body();

@@ -12,18 +12,21 @@
  * This file exports what `weir policy suggest --override` shares with the command.
  */
 export {
+  isCreatedByWeir,
   isOwnFile,
   isSuggestedInto,
   overrideBeside,
   readText,
   usualOverride,
+  withLabelValue,
+  withoutRules,
   withOwnRules,
   withRuleLabels,
   writeText,
 } from './compose/files.ts';
 export { upCommand } from './compose/commands.ts';
 export { fileFor } from './compose/includes.ts';
-export { NotEditable } from './compose/marked-lines.ts';
+export { labelIn, NotEditable, parseContent, valueAt } from './compose/marked-lines.ts';
 export { askCompose, type ComposeConfig, ComposeFailed, guessConfig } from './compose/program.ts';
 export { findProjects, type Project } from './compose/project.ts';
 export { Docker, type ListedContainer, PROJECT, SERVICE } from './docker.ts';

@@ -19,6 +19,12 @@ const RULES = 'adoption/rules/';
 
 const keyOf = (prefix: string, name: string): string => prefix + encodeURIComponent(name);
 
+/** Stores the written rules of a project, or forgets them if they have no services. */
+function rulesOperation(rules: api.WrittenRules): Operation {
+  const key = keyOf(RULES, rules.project);
+  return rules.services.length === 0 ? { delete: key } : { put: key, value: rules };
+}
+
 export class AdoptionRecords {
   readonly #store: Pick<Store, 'list' | 'apply'>;
 
@@ -49,7 +55,7 @@ export class AdoptionRecords {
       ...(end === undefined ? [] : [{ delete: keyOf(MOVES, end) }]),
       ...adopted.map((project) => ({ put: keyOf(PROJECTS, project.name), value: project })),
       ...(undone === undefined ? [] : await this.#undo(undone)),
-      ...(rules === undefined ? [] : [{ put: keyOf(RULES, rules.project), value: rules }]),
+      ...(rules === undefined ? [] : [rulesOperation(rules)]),
     ];
     if (operations.length > 0) await this.#store.apply(operations);
   }

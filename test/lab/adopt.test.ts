@@ -201,6 +201,8 @@ test('status warns when an adopted stack runs on a bridge again, and an undo res
   await stack.compose('up', '-d');
   assert.match(await drift(host), /adopted project shop runs on a bridge again \(.*shop_default/);
   await stack.weir('adopt', '--yes');
+  assert.match(await drift(host), /rules for .*db.* have vanished/);
+  await stack.weir('policy', 'suggest', '--project', 'shop', '--forget');
   assert.match(await drift(host), /^no differences/);
   const containers = await containersOf(host);
   await stack.weir('adopt', '--undo', '--yes');

@@ -17,8 +17,10 @@ import { isObject } from '../../../base/core/index.ts';
 import {
   addItem,
   hasMark,
+  labelIn,
   NotEditable,
   parseContent,
+  replaceText,
   setValue,
   valueAt,
   withoutMarked,
@@ -54,10 +56,15 @@ export function isOwnFile(text: string | undefined): boolean {
   return header !== undefined && sum === digest(text!.slice(header.length));
 }
 
+/** Whether weir has created this file, which the user may have edited since. */
+export function isCreatedByWeir(text: string | undefined): boolean {
+  return (text ?? '').split('\n').some((line) => HEADER.test(`${line.trim()}\n`));
+}
+
 /** Whether weir has put drivers or rules into this file before, so that further rules belong there too. */
 export function isSuggestedInto(text: string | undefined): boolean {
   const isMarked = (line: string): boolean => hasMark(line, DRIVER_MARK) || hasMark(line, RULE_MARK);
-  return isOwnFile(text) || (text ?? '').split('\n').some(isMarked);
+  return isCreatedByWeir(text) || (text ?? '').split('\n').some(isMarked);
 }
 
 /** Returns the `version` line for an override. Compose 1 refuses one whose version differs from that of the first file. */
@@ -138,14 +145,6 @@ export function withoutRules(text: string): string {
   return isOwnFile(text) ? '' : withoutMarked(text, RULE_MARK);
 }
 
-/** Returns the value of a service's label, which is in a mapping or in a list of `KEY=VALUE`. */
-function labelIn(content: unknown, service: string, key: string): unknown {
-  const labels = valueAt(content, ['services', service, 'labels']);
-  if (!Array.isArray(labels)) return valueAt(labels, [key]);
-  const item = labels.map(String).find((each) => each.split('=')[0] === key);
-  return item?.slice(key.length + 1);
-}
-
 const quoted = (text: string): string => (/['\n]/.test(text) ? JSON.stringify(text) : `'${text}'`);
 
 /** Returns a user's file with these labels for each service, in place of those that weir has added before. Throws NotEditable. */
@@ -170,6 +169,28 @@ export function withRuleLabels(text: string, services: ReadonlyMap<string, Recor
   const isExact = wanted.every(({ service, key, value }) => labelIn(edited, service, key) === value);
   if (!isExact || !isDeepStrictEqual(withoutKeys(old, isWanted), withoutKeys(edited, isWanted)))
     throw new NotEditable('its services share their labels through an anchor');
+  return after;
+}
+
+/** Returns a file with another value for a label that it has. All other bytes stay. Throws NotEditable. */
+export function withLabelValue(text: string, service: string, key: string, value: string): string {
+  const [path, old] = [['services', service, 'labels'], parseContent(text)];
+  const labels = valueAt(old, path);
+  const after = Array.isArray(labels)
+    ? replaceText(
+        text,
+        { path, at: labels.findIndex((each) => String(each).split('=')[0] === key) },
+        `${key}=${value}`,
+        quoted,
+      )
+    : replaceText(text, { path: [...path, key] }, value, quoted);
+  const edited = parseContent(after);
+  const isWanted = (each: string[]): boolean => isDeepStrictEqual(each, [...path, key]);
+  if (
+    labelIn(edited, service, key) !== value ||
+    !isDeepStrictEqual(withoutKeys(old, isWanted), withoutKeys(edited, isWanted))
+  )
+    throw new NotEditable(`more than ${key} of ${service} would change, as through an anchor`);
   return after;
 }
 

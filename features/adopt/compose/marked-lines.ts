@@ -52,6 +52,14 @@ export function valueAt(content: unknown, path: readonly string[]): unknown {
   return path.reduce(step, content);
 }
 
+/** Returns the value of a service's label, which is in a mapping or in a list of `KEY=VALUE`. */
+export function labelIn(content: unknown, service: string, key: string): string | undefined {
+  const labels = valueAt(content, ['services', service, 'labels']);
+  if (!Array.isArray(labels)) return valueAt(labels, [key])?.toString();
+  const item = labels.map(String).find((each) => each.split('=')[0] === key);
+  return item?.slice(key.length + 1);
+}
+
 /** Returns a name as a YAML key, in quotes if YAML could read it as something else, such as `no` or `80`. */
 export function yamlKey(name: string): string {
   return /^(?!(true|false|yes|no|on|off|y|n|null)$)[a-z][-\w.]*$/i.test(name)
@@ -204,6 +212,32 @@ export function addItem(text: string, path: readonly string[], item: string, mar
     throw new NotEditable(`${path.join('.')} is a list that comes from an anchor`);
   if (node.flow === true) return addToFlow(lines, node, item);
   return lines.insert([`${lines.indentAt(node.range[0])}- ${item}`], entry.key.range[0]);
+}
+
+/**
+ * Replaces the text at a path, or the item `at` of the list there, without a mark. A block stays a block, and `quote`
+ * writes any other value in one line. Throws NotEditable.
+ */
+export function replaceText(
+  text: string,
+  { path, at }: { path: readonly string[]; at?: number },
+  value: string,
+  quote: (value: string) => string,
+): string {
+  const { isAlias, isScalar, isSeq } = yaml();
+  const { node: found, missing } = followPath(parseDocument(text).root, path);
+  const node = at === undefined ? found : isSeq<ParsedNode>(found) && found.items[at];
+  if (missing.length > 0 || !(isScalar(node) || isAlias(node)))
+    throw new NotEditable(`${path.join('.')} comes from an anchor`);
+  const [from, to] = node.range;
+  const old = text.slice(from, to).trimEnd();
+  const [, comment = '', lineStart] = /^[|>]\S*(.*)(?:\r?\n *)*(\r?\n +)\S/.exec(old) ?? [];
+  const start = old.includes('\r\n') ? lineStart?.replace(/^\n/, '\r\n') : lineStart;
+  const written =
+    start === undefined
+      ? quote(value)
+      : [`|${value.endsWith('\n') ? '' : '-'}${comment}`, ...value.trimEnd().split('\n')].join(start);
+  return text.slice(0, from) + written + text.slice(from + old.length);
 }
 
 /** Whether the first line with content among `later` belongs below a key with this indentation. */

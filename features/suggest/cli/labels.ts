@@ -30,8 +30,8 @@ export function labelValue(items: readonly string[]): string {
     : printable(items.join(', ')) || 'none';
 }
 
-function labelLines(key: string, items: readonly string[]): string[] {
-  const value = literal(labelValue(items));
+function labelLines(key: string, value: string): string[] {
+  if (value.includes('\n') && !/^\S[^]*\S\n$/.test(value)) return [`      ${key}: ${JSON.stringify(value)}`];
   if (!value.endsWith('\n')) return [`      ${key}: ${forYaml(value)}`];
   return [
     `      ${key}: |`,
@@ -42,11 +42,18 @@ function labelLines(key: string, items: readonly string[]): string[] {
   ];
 }
 
-export function serviceLines({ name, ingress, egress }: api.PolicySuggestion): string[] {
+/** Returns the YAML of a service with these labels, whose dollar signs are doubled already. */
+export function serviceWithLabels(name: string, labels: Record<string, string>): string[] {
   return [
     `  ${yamlKey(name)}:`,
     '    labels:',
-    ...labelLines('weir.ingress', ingress),
-    ...labelLines('weir.egress', egress),
+    ...Object.entries(labels).flatMap(([key, value]) => labelLines(key, value)),
   ];
+}
+
+export function serviceLines({ name, ingress, egress }: api.PolicySuggestion): string[] {
+  return serviceWithLabels(name, {
+    'weir.ingress': literal(labelValue(ingress)),
+    'weir.egress': literal(labelValue(egress)),
+  });
 }

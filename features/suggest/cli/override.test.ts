@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { withCommands } from '../../../base/command/fake-agent.test-support.ts';
+import type { api } from '../../../base/core/index.ts';
 import { addPolicy } from '../../../network/cli.ts';
 import { addSuggest } from './suggest.ts';
 
@@ -32,7 +33,7 @@ test('suggest says which time the observations cover', async () => {
   );
 });
 
-test('suggest writes an override file, and replaces only one that it has written', async (t) => {
+test('suggest writes an override file, and changes only one that it has written', async (t) => {
   await using agent = await fakeAgent(ANSWERS);
   const folder = mkdtempSync(join(tmpdir(), 'weir-override-'));
   t.after(() => rmSync(folder, { recursive: true }));
@@ -52,11 +53,112 @@ test('suggest writes an override file, and replaces only one that it has written
     '',
   ]);
   appendFileSync(target, '# mine\n');
-  assert.match((await agent.weir(line)).err, /compose\.override\.yaml is your own file/);
+  assert.match((await agent.weir(line)).out, /^Nothing to add/);
   assert.match(readFileSync(target, 'utf8'), /# mine/);
   rmSync(target);
   writeFileSync(join(folder, 'docker-compose.override.yml'), '');
   assert.match((await agent.weir(line)).err, /docker-compose\.override\.yml is your own file/);
   const other = await agent.weir(`policy suggest --override ${folder}/weir.yaml --compose-file ${file}`);
   assert.match(other.out, /-f \S+compose\.yaml -f \S+override\.yml -f \S+weir\.yaml up -d/);
+});
+
+/** A project, and an agent that keeps the record of its rules. `run` gets the egress of each service that was seen. */
+async function shop(t: TestContext) {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-override-'));
+  const adoption = { dockerSocket: join(folder, 'none.sock'), rules: [] as api.WrittenRules[] };
+  const answers: Record<string, unknown> = {
+    ...ANSWERS,
+    'GET /v1/adoption': adoption,
+    'PATCH /v1/adoption': {},
+  };
+  const agent = await fakeAgent(answers);
+  t.after(async () => {
+    rmSync(folder, { recursive: true });
+    await agent[Symbol.asyncDispose]();
+  });
+  const [file, target] = [join(folder, 'compose.yaml'), join(folder, 'compose.override.yaml')];
+  writeFileSync(file, 'name: shop\nservices:\n  web:\n    image: a\n  backup:\n    image: a\n');
+  const recorded = (): api.WrittenRules => (agent.requests.at(-1)!.body as api.AdoptionChange).rules!;
+  const run = async (seen: Record<string, string[]>) => {
+    answers['GET /v1/policy/suggestions?seconds=3600&project=shop'] = Object.entries(seen).map(
+      ([name, egress]) => ({ name, isService: true, ingress: [], egress }),
+    );
+    const ran = await agent.weir(`policy suggest --override --compose-file ${file}`);
+    if (ran.code === 0) adoption.rules = [recorded()];
+    return ran;
+  };
+  const read = (path = target): string => readFileSync(path, 'utf8');
+  return { agent, file, target, run, read, recorded };
+}
+
+test('a second override keeps idle items and services, drops a removed service, and shows the difference', async (t) => {
+  const { file, run, read } = await shop(t);
+  assert.match((await run({ web: ['db:5432'], backup: ['s3.example:443'] })).out, /^Wrote/);
+  assert.match((await run({ web: ['cache:6379'] })).out, /^\+ web: weir.egress: cache:6379\/tcp\nWrote/);
+  assert.match(read(), /'db:5432\/tcp, cache:6379\/tcp'[^]*s3\.example:443/);
+  writeFileSync(file, 'name: shop\ninclude: [other.yaml]\nservices: { web: {} }');
+  assert.match((await run({})).out, /^Nothing to add/);
+  writeFileSync(file, 'name: shop\nservices: { web: {} }');
+  assert.match((await run({})).out, /^- backup: /);
+  assert.doesNotMatch(read(), /backup/);
+});
+
+for (const end of ['\n', '\r\n'])
+  test(`an edited override keeps its comments, variables and limits, with the line end ${JSON.stringify(end)}`, async (t) => {
+    const { target, run, read, recorded } = await shop(t);
+    await run({ web: ['api:80 GET /a$'], backup: [] });
+    const edited = `\uFEFF${read().replace('        api', '        # why\n        ${DB}:1\n        api')}    restart: always # mine\n`;
+    writeFileSync(target, edited.replaceAll('\n', end));
+    await run({ web: ['api:80', 'api:80 GET /a$', 'log:514/udp'], backup: ['db:1'] });
+    const want = edited
+      .replace('  backup', '        log:514/udp\n  backup')
+      .replace("egress: 'none'", "egress: 'db:1/tcp'");
+    assert.equal(read(), want.replaceAll('\n', end));
+    assert.deepEqual(
+      recorded().services.map(({ digest }) => digest.length),
+      [0, 64],
+    );
+  });
+
+test('an override extends a label in a list, and refuses one that another service shares', async (t) => {
+  const { target, run, read } = await shop(t);
+  await run({ web: [] });
+  const head = `${read().split('\n')[0]}\nservices:\n  web:\n    labels:\n`;
+  writeFileSync(target, `${head}      - weir.egress=db:1 # mine\n`);
+  await run({ web: ['db:1', 'db:2'] });
+  assert.match(read(), /- 'weir.egress=db:1, db:2\/tcp' # mine/);
+  const shared = `${head}      weir.egress: &a db:1\n  backup:\n    labels: { weir.egress: *a }\n`;
+  writeFileSync(target, shared);
+  assert.match((await run({ web: ['db:2'] })).err, /through an anchor/);
+  assert.equal(read(), shared);
+});
+
+test("in a user's file, an override extends the marked labels and leaves the others", async (t) => {
+  const { file, run, read } = await shop(t);
+  appendFileSync(
+    file,
+    '    labels:\n      weir.egress: db:1\nnetworks:\n  default:\n    driver: weir # weir adopt\n',
+  );
+  assert.match(
+    (await run({ web: ['db:1'], backup: ['db:2'] })).err,
+    /do not list: backup: weir.egress: db:2/,
+  );
+  await run({ web: ['db:3'] });
+  assert.match(
+    read(file),
+    /'db:1\/tcp, db:3\/tcp' # weir policy suggest[^]*weir.ingress[^]*weir.egress: db:1\n/,
+  );
+});
+
+test('an override that has vanished is written again without new traffic, and can be forgotten', async (t) => {
+  const { agent, file, target, run, read, recorded } = await shop(t);
+  appendFileSync(file, '    labels: { weir.egress: world }\n');
+  await run({ web: ['api:80 GET /a$'], backup: ['db:1'] });
+  const text = read();
+  rmSync(target);
+  await run({});
+  assert.equal(read(), text);
+  assert.equal((await agent.weir('policy suggest --forget')).code, 2);
+  assert.match((await agent.weir('policy suggest --forget --project shop')).out, /^Forgot/);
+  assert.deepEqual(recorded().services, []);
 });

@@ -2,7 +2,8 @@
  * `weir policy suggest --override`: writes the rules that weir proposes from observed connections, as the labels
  * `weir.ingress` and `weir.egress`, into a file that the next `docker compose up` reads. That is usually an override
  * file that weir owns, such as `compose.override.yaml`. If the project is started with `-f` or COMPOSE_FILE, Compose
- * reads no override by itself, so weir adds the labels to the user's last file instead.
+ * reads no override by itself, so weir adds the labels to the user's last file instead. A later run only adds
+ * (additions.ts).
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -10,17 +11,15 @@ import { basename, relative, resolve } from 'node:path';
 import { type Client, CommandError, type Io, printable } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 import * as compose from '../../adopt/index.ts';
-import { labelValue, literal, type OverrideOptions, serviceLines } from './labels.ts';
+import { addedLines } from './additions.ts';
+import { byService, type Destination, type Edit, planEdits } from './edits.ts';
+import type { OverrideOptions } from './labels.ts';
 
-export interface Target {
-  /** The project, including the files that the user has to pass to Compose from now on. */
-  project: compose.Project;
-  config: compose.ComposeConfig;
-  path: string;
-  /** Whether the file is the user's, so that weir only adds marked lines. Otherwise weir writes the whole file. */
-  isInPlace: boolean;
+export interface Target extends Destination {
   /** Docker's API and its containers; undefined if Docker does not answer. */
   host: { docker: compose.Docker; containers: compose.ListedContainer[] } | undefined;
+  /** Whether the agent keeps records of written rules. One of an earlier release may not. */
+  isRecorded: boolean;
 }
 
 const OTHER_FILE = 'write another one, as with --override compose.weir.yaml';
@@ -34,9 +33,10 @@ const shown = (path: string): string => (path.startsWith(`${process.cwd()}/`) ? 
  * Connects to Docker. Returns undefined if the agent is of an earlier release or the user has no access to Docker; the
  * project is then found from the files alone.
  */
-async function openHost(client: Client): Promise<Target['host']> {
+async function openHost(adoption: api.Adoption | undefined): Promise<Target['host']> {
+  if (adoption === undefined) return undefined;
   try {
-    const docker = new compose.Docker((await client.call('getAdoption')).dockerSocket);
+    const docker = new compose.Docker(adoption.dockerSocket);
     return { docker, containers: await docker.list() };
   } catch {
     return undefined;
@@ -65,11 +65,13 @@ function chooseProject(host: Target['host'], options: OverrideOptions, env: Io['
   return override === undefined ? project : { ...project, files: [...project.files, override] };
 }
 
-async function readConfig(project: compose.Project, io: Io): Promise<compose.ComposeConfig> {
+async function readConfig(project: compose.Project, io: Io): Promise<Pick<Target, 'config' | 'isPartial'>> {
   try {
     // weir's own file may have rules for a service that is gone, which Compose refuses.
-    const files = project.files.filter((file) => !compose.isOwnFile(compose.readText(file)));
-    return await compose.askCompose({ ...project, files }, io.env);
+    const files = project.files.filter(
+      (file) => existsSync(file) && !compose.isOwnFile(compose.readText(file)),
+    );
+    return { config: await compose.askCompose({ ...project, files }, io.env), isPartial: false };
   } catch (error) {
     if (!(error instanceof compose.ComposeFailed)) throw error;
     const config = compose.guessConfig(project, io.env);
@@ -77,7 +79,10 @@ async function readConfig(project: compose.Project, io: Io): Promise<compose.Com
     io.err(
       `weir: took the services from the files themselves, without any that they include, because ${printable(error.message)}\n`,
     );
-    return config;
+    return {
+      config,
+      isPartial: project.files.some((file) => /^include:/m.test(compose.readText(file) ?? '')),
+    };
   }
 }
 
@@ -88,10 +93,17 @@ async function readConfig(project: compose.Project, io: Io): Promise<compose.Com
 function chooseFile(
   { files, namedBy }: compose.Project,
   options: OverrideOptions,
+  written: Target['written'],
 ): Pick<Target, 'path' | 'isInPlace'> {
-  if (typeof options.override === 'string') return { path: resolve(options.override), isInPlace: false };
-  const known = files.findLast((file) => compose.isSuggestedInto(compose.readText(file)));
-  if (known !== undefined) return { path: known, isInPlace: !compose.isOwnFile(compose.readText(known)) };
+  const isRecorded = (file: string): boolean => written?.services.some(({ path }) => path === file) === true;
+  const isKnown = (file: string): boolean =>
+    isRecorded(file) || compose.isSuggestedInto(compose.readText(file));
+  const known = typeof options.override === 'string' ? resolve(options.override) : files.findLast(isKnown);
+  if (known !== undefined)
+    return {
+      path: known,
+      isInPlace: existsSync(known) && isKnown(known) && !compose.isOwnFile(compose.readText(known)),
+    };
   if (namedBy !== 'default' && options.composeFile === undefined)
     return { path: files.at(-1)!, isInPlace: true };
   return { path: files[1] ?? compose.usualOverride(files[0]!), isInPlace: false };
@@ -100,59 +112,65 @@ function chooseFile(
 /** Throws unless the file is missing, or is weir's own and unchanged. */
 function requireOwn(path: string): void {
   if (existsSync(path) && !compose.isOwnFile(compose.readText(path)))
-    throw new CommandError(`${shown(path)} is your own file, or you have changed it`, { hint: OTHER_FILE });
+    throw new CommandError(`${shown(path)} is your own file`, { hint: OTHER_FILE });
 }
 
 /** Finds the project as Compose does, and the file for its rules. Throws CommandError. */
 export async function findTarget(io: Io, client: Client, options: OverrideOptions): Promise<Target> {
-  const host = await openHost(client);
+  const adoption = await client.call('getAdoption').catch(() => undefined);
+  const host = await openHost(adoption);
   const project = chooseProject(host, options, io.env);
-  const config = await readConfig(project, io);
-  const { path, isInPlace } = chooseFile(project, options);
+  const { config, isPartial } = await readConfig(project, io);
+  const written = adoption?.rules?.find((each) => each.project === config.name);
+  const { path, isInPlace } = chooseFile(project, options, written);
   if (!isInPlace) requireOwn(path);
   const isRead = project.files.includes(path) || (project.namedBy === 'default' && options.override === true);
   const files = isRead ? {} : { files: [...project.files, path], namedBy: 'flags' as const };
-  return { project: { ...project, name: config.name, ...files }, config, path, isInPlace, host };
+  return {
+    project: { ...project, name: config.name, ...files },
+    config,
+    isPartial,
+    path,
+    isInPlace,
+    written,
+    host,
+    isRecorded: adoption !== undefined,
+  };
 }
 
-/** Adds `/tcp` to items with a bare port, which would allow UDP too. */
-function onlyTcp(items: readonly string[]): string[] {
-  return items.map((item) => (/^\S+:\d+$/.test(item) ? `${item}/tcp` : item));
-}
-
-function labelsOf(
-  { ingress, egress }: api.PolicySuggestion,
-  escape = (text: string): string => text,
-): Record<string, string> {
-  return { 'weir.ingress': escape(labelValue(ingress)), 'weir.egress': escape(labelValue(egress)) };
-}
-
-/** Returns the new text of each file, with the services whose rules it has. Throws CommandError. */
-function editedFiles(
-  { path, isInPlace, config }: Target,
-  all: readonly api.PolicySuggestion[],
-): { path: string; text: string; services: api.PolicySuggestion[] }[] {
-  if (!isInPlace) {
-    requireOwn(path);
-    return [
-      {
-        path,
-        text: compose.withOwnRules(compose.readText(path), all.flatMap(serviceLines), config.version),
-        services: [...all],
-      },
-    ];
-  }
+/** Returns the new text of each file. Throws CommandError. */
+function editedFiles(target: Target, all: readonly api.PolicySuggestion[]): Edit[] {
+  if (!target.isInPlace) requireOwn(target.path);
   try {
-    const paths = all.map(({ name }) => compose.fileFor(path, ['services', name]));
-    return [...new Set(paths)].map((file) => {
-      const services = all.filter((_service, at) => paths[at] === file);
-      const labels = new Map(services.map((each) => [each.name, labelsOf(each, literal)]));
-      return { path: file, text: compose.withRuleLabels(compose.readText(file) ?? '', labels), services };
-    });
+    return planEdits(target, all);
   } catch (error) {
     if (!(error instanceof compose.NotEditable)) throw error;
-    throw new CommandError(`cannot add the rules to ${shown(path)}: ${error.message}`, { hint: OTHER_FILE });
+    throw new CommandError(`cannot add the rules to ${shown(target.path)}: ${error.message}`, {
+      hint: OTHER_FILE,
+    });
   }
+}
+
+/** Returns the record by which `weir status` notices that the rules are not in force, or have vanished. */
+function writtenRules({ project, config }: Target, files: readonly Edit[]): api.WrittenRules {
+  const services = files.flatMap(({ path, text, labels: all }) => {
+    const digest = createHash('sha256').update(text).digest('hex');
+    return [...byService(all)].map(([name, labels]) => {
+      // Only Compose knows what a variable becomes. Without a digest, the status accepts any value.
+      if (Object.values(labels).some((value) => /\$[{a-z_]/i.test(value.replaceAll('$$', ''))))
+        return { name, path, digest: '', labels };
+      const values = Object.entries(labels).map(
+        ([key, value]) => [key, value.split('$$').join('$')] as const,
+      );
+      return { name, path, digest, labels: Object.fromEntries(values) };
+    });
+  });
+  return {
+    project: config.name,
+    folder: project.folder,
+    command: compose.upCommand(project, config),
+    services,
+  };
 }
 
 /**
@@ -177,10 +195,39 @@ async function servicesWithFiles({ host, config }: Target, names: readonly strin
   return [...new Set((await Promise.all(containers.map((each) => describe(each).catch(() => [])))).flat())];
 }
 
-/**
- * Writes the rules to the target. It omits services that the project does not have, because Compose would refuse them.
- * Throws CommandError.
- */
+async function printNotes(
+  io: Io,
+  target: Target,
+  files: readonly Edit[],
+  all: readonly api.PolicySuggestion[],
+): Promise<void> {
+  const note = (text: string, names: string[]): void => {
+    if (names.length > 0) io.err(`weir: ${text}: ${printable(names.join(', '))}\n`);
+  };
+  const names = files.flatMap(({ labels, left }) => [...labels, ...left]).map(({ service }) => service);
+  const changed = files.flatMap(({ labels }) => labels).filter(({ before, after }) => before !== after);
+  note(
+    'no rules for services that were not seen',
+    target.config.services.filter((each) => !names.includes(each)),
+  );
+  note(
+    'no rules for services that are not in the Compose file',
+    all.map(({ name }) => name).filter((each) => !names.includes(each)),
+  );
+  note(
+    'your own labels stay as they are, and do not list',
+    files.flatMap(({ left }) => left.flatMap(addedLines)),
+  );
+  note(
+    'Compose will recreate the containers, and these lose files that are in no volume',
+    await servicesWithFiles(
+      target,
+      changed.map(({ service }) => service),
+    ),
+  );
+}
+
+/** Adds the rules to the target, and prints the difference if the project had some before. Throws CommandError. */
 export async function writeRules(
   io: Io,
   client: Client,
@@ -188,44 +235,26 @@ export async function writeRules(
   all: readonly api.PolicySuggestion[],
 ): Promise<void> {
   const { project, config } = target;
-  const known = all
-    .filter((each) => config.services.includes(each.name))
-    .map((each) => ({ ...each, ingress: onlyTcp(each.ingress), egress: onlyTcp(each.egress) }));
-  if (known.length === 0)
+  const files = editedFiles(target, all);
+  if (files.length === 0)
     throw new CommandError(`no connections of the project ${printable(config.name)} were seen`, {
       hint: 'use its containers for a while, or name another one with --project',
     });
-  const files = editedFiles(target, known);
-  for (const { path, text } of files) compose.writeText(path, text);
-  const services = files.flatMap(({ path, text, services: own }) => {
-    const digest = createHash('sha256').update(text).digest('hex');
-    return own.map((each) => ({ name: each.name, path, digest, labels: labelsOf(each) }));
-  });
-  const rules = {
-    project: config.name,
-    folder: project.folder,
-    command: compose.upCommand(project, config),
-    services,
-  };
-  if (target.host !== undefined) await client.call('changeAdoption', { body: { rules } });
-  const note = (text: string, names: string[]): void => {
-    if (names.length > 0) io.err(`weir: ${text}: ${printable(names.join(', '))}\n`);
-  };
-  const names = known.map(({ name }) => name);
-  note(
-    'no rules for services that were not seen',
-    config.services.filter((each) => !names.includes(each)),
-  );
-  note(
-    'no rules for services that are not in the Compose file',
-    all.map(({ name }) => name).filter((each) => !names.includes(each)),
-  );
-  note(
-    'Compose will recreate the containers, and these lose files that are in no volume',
-    await servicesWithFiles(target, names),
-  );
+  const changed = files.filter(({ path, text }) => text !== compose.readText(path));
+  for (const { path, text } of changed) compose.writeText(path, text);
+  if (target.isRecorded)
+    await client.call('changeAdoption', { body: { rules: writtenRules(target, files) } });
+  await printNotes(io, target, files, all);
+  const labels = files.flatMap((file) => file.labels);
+  const isFirst = target.written === undefined && labels.every(({ before }) => before === undefined);
+  for (const name of files.flatMap(({ gone }) => gone))
+    io.out(`- ${printable(name)}: the project no longer has this service\n`);
+  if (!isFirst) for (const line of labels.flatMap(addedLines)) io.out(`+ ${printable(line)}\n`);
+  const names = (edits: Edit[]): string => printable(edits.map(({ path }) => shown(path)).join(', '));
   const command = compose.upCommand(project, config, process.cwd());
   io.out(
-    `Wrote ${printable(files.map(({ path }) => shown(path)).join(', '))}. Check it, then run: ${command}\n`,
+    changed.length === 0
+      ? `Nothing to add to ${names(files)}.\n`
+      : `Wrote ${names(changed)}. Check it, then run: ${command}\n`,
   );
 }

@@ -26,6 +26,7 @@ interface Options extends OutputOptions, OverrideOptions {
   since: number;
   policy?: boolean;
   firewall?: boolean;
+  forget?: boolean;
 }
 
 const plainName = (name: string): string => (/^\w[-\w.]*$/.test(name) ? name : forShell(name));
@@ -83,7 +84,24 @@ async function collect(io: Io, client: Client, options: Options): Promise<api.Po
   return found;
 }
 
+/** Deletes the agent's record of what `--override` has written, so that the status no longer expects those rules. */
+async function forget(io: Io, client: Client, options: Options): Promise<void> {
+  const { project } = options;
+  if (project === undefined) throw usage('--forget needs --project');
+  const written = (await client.call('getAdoption')).rules?.find((each) => each.project === project);
+  if (written !== undefined)
+    await client.call('changeAdoption', { body: { rules: { ...written, services: [] } } });
+  await show(
+    io,
+    options,
+    { project, forgotten: written !== undefined },
+    ({ forgotten }) =>
+      `${forgotten ? 'Forgot the' : 'weir knows no'} written rules of the project ${printable(project)}.\n`,
+  );
+}
+
 async function suggest({ io }: Context, client: Client, options: Options): Promise<void> {
+  if (options.forget === true) return forget(io, client, options);
   if (options.override === undefined) {
     if (options.composeFile !== undefined) throw usage('--compose-file needs --override');
     return show(
@@ -128,10 +146,16 @@ export function addSuggest(program: Command, context: Context): void {
     .addOption(
       new Option(
         '--override [file]',
-        "write the labels into a file that Compose reads for this folder's project",
+        "add the labels to a file that Compose reads for this folder's project",
       ).conflicts(['policy', 'output']),
     )
     .option('--compose-file <file>', 'the Compose file for --override, if it has another name or folder')
+    .addOption(
+      new Option(
+        '--forget',
+        'stop expecting the rules that --override has written for --project; changes no file',
+      ).conflicts(['override', 'policy', 'firewall', 'composeFile', 'network']),
+    )
     .action((options: Options, command: Command) =>
       (options.firewall === true ? suggestForHost : suggest)(context, context.client(command), options),
     );
