@@ -8,7 +8,7 @@ import type { api } from '../../../base/core/index.ts';
 import { addPolicy } from '../../../network/cli.ts';
 import { addSuggest } from './suggest.ts';
 
-const { fakeAgent } = withCommands(addPolicy, addSuggest);
+const { fakeAgent, runWeir } = withCommands(addPolicy, addSuggest);
 
 const ANSWERS = {
   'GET /v1/policy/suggestions?seconds=3600&project=shop': [
@@ -83,7 +83,9 @@ async function shop(t: TestContext) {
     answers['GET /v1/policy/suggestions?seconds=3600&project=shop'] = Object.entries(seen).map(
       ([name, egress]) => ({ name, isService: true, ingress: [], egress }),
     );
-    const ran = await agent.weir(`policy suggest --override --compose-file ${file}`);
+    // This PATH has no Compose, which takes a second to start.
+    const env = { WEIR_SOCK: agent.socket, PATH: folder };
+    const ran = await runWeir(['policy', 'suggest', '--override', '--compose-file', file], { env });
     if (ran.code === 0) adoption.rules = [recorded()];
     return ran;
   };
