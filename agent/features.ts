@@ -23,6 +23,7 @@ import { dockerSettings } from '../driver/settings.ts';
 import { adoptFeature } from '../features/adopt/feature.ts';
 import { blockFeature } from '../features/block/feature.ts';
 import { cniFeature } from '../features/cni/feature.ts';
+import { cutFeature } from '../features/cut/feature.ts';
 import { firewallFeature } from '../features/firewall/feature.ts';
 import { floatingFeature } from '../features/floating/feature.ts';
 import { kubernetesFeature } from '../features/kubernetes/feature.ts';
@@ -63,6 +64,7 @@ export const FEATURES: readonly Feature<AgentConfig>[] = [
   notifyFeature,
   traceFeature,
   psFeature,
+  cutFeature,
   adoptFeature,
   suggestFeature,
   sandboxFeature,

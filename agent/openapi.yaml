@@ -103,6 +103,18 @@ paths:
           description: The containers of this host by name, then those of the others
           content: { application/json: { schema: { $ref: '#/components/schemas/ContainerList' } } }
         default: { $ref: '#/components/responses/Error' }
+  /v1/cuts:
+    post:
+      operationId: changeCuts
+      summary: Deny all traffic of containers and end their connections, or undo that
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/CutRequest' } } }
+      responses:
+        '200':
+          description: The rules are stored. They have their full effect only if `problems` is empty.
+          content: { application/json: { schema: { $ref: '#/components/schemas/CutResult' } } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/identities:
     get:
       operationId: listIdentities
@@ -1769,6 +1781,29 @@ components:
         policy: { $ref: '#/components/schemas/EndpointPolicy' }
         interface: { type: string, description: Host side of the veth pair }
         node: { type: string, description: 'Name of its host; only with scope=cluster' }
+    CutRequest:
+      type: object
+      additionalProperties: false
+      required: [containers]
+      properties:
+        containers:
+          type: array
+          description: Names, or IDs of at least 12 digits
+          minItems: 1
+          items: { type: string }
+        undo: { type: boolean }
+    CutResult:
+      type: object
+      additionalProperties: false
+      required: [revision, names, problems, notes]
+      properties:
+        revision: { type: integer }
+        names:
+          type: array
+          description: The containers that are confirmed to be cut off, or whose cut was removed
+          items: { type: string }
+        problems: { type: array, items: { type: string }, description: Why the change is incomplete }
+        notes: { type: array, items: { type: string } }
     ContainerList:
       type: object
       additionalProperties: false

@@ -18,6 +18,7 @@ import { addKvstore } from '../cluster/cli.ts';
 import { addAdopt } from '../features/adopt/cli.ts';
 import { addBlock } from '../features/block/cli.ts';
 import { addCni } from '../features/cni/cli.ts';
+import { addCut } from '../features/cut/cli.ts';
 import { addFirewall } from '../features/firewall/cli.ts';
 import { addFloating } from '../features/floating/cli.ts';
 import { addKubernetes } from '../features/kubernetes/cli.ts';
@@ -86,6 +87,7 @@ const GROUPS: Record<string, readonly ((program: Command, context: Context) => v
     addSuggest,
     addFirewall,
     addBlock,
+    addCut,
   ],
   'Sandboxes and secrets:': [addAllow, addReport, addPreset, addSecret, addCa],
   'Traffic and containers:': [addTop, addMonitor, addMetrics, addEndpoint, addIdentity, addFqdn],

@@ -153,7 +153,7 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
     name: 'scene "cluster"',
     files: 'cluster-trace ps requests span',
     sharesProcess: 'by default',
-    concerns: `${CLUSTER} ${PROXY} features/ps features/trace`,
+    concerns: `${CLUSTER} ${PROXY} features/cut features/ps features/trace`,
   },
   // Its bridge with IPv6 makes dockerd turn the host into a router, so no other file may follow it there.
   { name: 'adopt', files: 'adopt', peers: 'dockerd-28', concerns: 'features/adopt' },

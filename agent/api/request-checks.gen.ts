@@ -5,6 +5,10 @@ import * as c from './checks.ts';
 const Options = c.object({
   policyAuditMode: c.oneOf('enable', 'disable'),
 }, ['policyAuditMode']);
+const CutRequest = c.object({
+  containers: c.list(c.text(), 1),
+  undo: c.orNull(c.boolean),
+}, ['containers']);
 const PolicySource = c.object({
   name: c.text(1, 4096),
   text: c.text(),
@@ -252,6 +256,9 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
   },
   setEndpointConfig: {
     body: Options,
+  },
+  changeCuts: {
+    body: CutRequest,
   },
   listIdentities: {
     query: {

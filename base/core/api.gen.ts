@@ -145,6 +145,23 @@ export interface Endpoint {
   /** Name of its host; only with scope=cluster */
   node?: string;
 }
+export interface CutRequest {
+  /**
+   * Names, or IDs of at least 12 digits
+   *
+   * @minItems 1
+   */
+  containers: string[];
+  undo?: boolean;
+}
+export interface CutResult {
+  revision: number;
+  /** The containers that are confirmed to be cut off, or whose cut was removed */
+  names: string[];
+  /** Why the change is incomplete */
+  problems: string[];
+  notes: string[];
+}
 export interface ContainerList {
   containers: ListedContainer[];
   /** The names that `weir cut` has a rule for, also if no container runs under them */
@@ -1848,6 +1865,12 @@ export interface Operations {
     query: Record<string, never>;
     body: undefined;
     result: ContainerList;
+  };
+  changeCuts: {
+    id: undefined;
+    query: Record<string, never>;
+    body: CutRequest;
+    result: CutResult;
   };
   listIdentities: {
     id: undefined;

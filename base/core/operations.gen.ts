@@ -10,6 +10,7 @@ export const OPERATIONS = {
   getEndpointConfig: ['get', '/v1/endpoints/{id}/config'],
   setEndpointConfig: ['patch', '/v1/endpoints/{id}/config'],
   listContainers: ['get', '/v1/containers'],
+  changeCuts: ['post', '/v1/cuts'],
   listIdentities: ['get', '/v1/identities'],
   getIdentity: ['get', '/v1/identities/{id}'],
   getPolicy: ['get', '/v1/policy'],

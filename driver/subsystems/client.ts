@@ -57,7 +57,7 @@ export const dockerSubsystem = defineSubsystem({
     const namespaces = join(dirname(dockerSocket), 'docker/netns');
     extensions.defaultRuntime.set(new DockerRuntime({ docker, files, namespaces }));
     extensions.policyWarnings.push(() => [unprotected({ files, networks, config })]);
-    /** Called while a container starts, before Docker gets its endpoint. */
+    /** Called while a container starts, before Docker gets its endpoint, and after `weir cut` has cut one off. */
     const onStarting = new Listeners();
     // Docker is expected if the user has configured its socket, if it owns a network, or if its socket exists
     const hasDocker = (): boolean =>

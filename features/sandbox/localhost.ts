@@ -73,7 +73,7 @@ interface Sources {
 export class LocalhostRelays {
   readonly #parts: Sources;
   /** The listeners and their connections, by network namespace and port. */
-  readonly #relays = new Map<string, { server: Server; sockets: Set<Socket> }>();
+  readonly #relays = new Map<string, { server: Server; sockets: Set<Socket>; isAllowed: () => boolean }>();
 
   constructor(parts: Sources) {
     this.#parts = parts;
@@ -92,6 +92,7 @@ export class LocalhostRelays {
         wanted.set(`${sandbox} ${port}`, () => this.#open(sandbox, container.id, port));
     }
     for (const key of this.#relays.keys()) if (!wanted.has(key)) this.#close(key);
+    this.#endDenied();
     const failures: unknown[] = [];
     for (const [key, open] of wanted) {
       try {
@@ -108,19 +109,25 @@ export class LocalhostRelays {
     for (const key of this.#relays.keys()) this.#close(key);
   }
 
+  /** Ends the connections that the rules no longer allow. The datapath cannot, because it does not see them. */
+  #endDenied(): void {
+    for (const { sockets, isAllowed } of this.#relays.values())
+      if (sockets.size > 0 && !isAllowed()) for (const socket of sockets) socket.destroy();
+  }
+
   #open(sandbox: string, containerId: string, port: number): void {
     const path = this.#parts.runtime.namespaceOf(sandbox);
     if (path === undefined) return;
     const fd = inNetworkNamespace(path, () => openServer('127.0.0.1', port, 'TCP'));
     const sockets = new Set<Socket>();
+    const isAllowed = (): boolean => this.#parts.isAllowed(containerId, port);
     const server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
-      if (!this.#parts.isAllowed(containerId, port))
-        return void client.on('error', () => {}).resetAndDestroy();
+      if (!isAllowed()) return void client.on('error', () => {}).resetAndDestroy();
       this.#parts.onRelayed(containerId, client.remotePort ?? 0, port);
       relay(client, port, sockets);
     });
     server.on('error', () => {}).listen({ fd }).maxConnections = MAX_CONNECTIONS;
-    this.#relays.set(`${sandbox} ${port}`, { server, sockets });
+    this.#relays.set(`${sandbox} ${port}`, { server, sockets, isAllowed });
   }
 
   #close(key: string): void {

@@ -117,6 +117,7 @@ ui.test('the flow table keeps its filters in the address, and a path stays text'
 ui.test('containers, hosts and the suggested policy', async () => {
   for (const [view, text] of [
     ['Containers', 'weir.ingress=api:80 GET /'],
+    ['Containers', 'restricted'],
     ['Hosts', 'ready'],
     ['Policy', 'docker run --name web'],
   ] as const) {
