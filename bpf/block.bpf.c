@@ -225,8 +225,22 @@ int block_wireguard(struct __sk_buff *skb)
 }
 
 /*
- * Egress of a device to the outside, while a list drops only new inbound connections. It records flows to listed
- * addresses, so that their replies pass.
+ * Whether a packet that leaves is for an address whose packets are all dropped. Multicast and broadcast pass: public
+ * lists have their ranges as impossible sources, and neighbour discovery or VRRP would end.
+ */
+static __always_inline bool is_to_blocked(struct __sk_buff *skb, struct headers *headers)
+{
+	const struct block_flow *sent = &headers->flow;
+
+	if ((skb->vlan_present && skb->vlan_tci & VLAN_ID) || !is_forwardable(&sent->destination) ||
+	    !block_has_source(&sent->destination))
+		return false;
+	return sent->protocol != IPPROTO_UDP || !ports_read(skb, headers) || !block_is_dhcp(headers->is6, sent->ports);
+}
+
+/*
+ * Egress of a device to the outside. It drops the packets to blocked addresses, because a datagram needs no reply to
+ * carry data there. For lists that drop only new inbound connections, it records flows, so that their replies pass.
  */
 SEC("tc")
 int block_sent(struct __sk_buff *skb)
@@ -235,8 +249,13 @@ int block_sent(struct __sk_buff *skb)
 	const struct block_flow *sent = &headers.flow;
 	struct block_flow reply;
 
-	if (!ip_read(skb, 0, skb->protocol, &headers) || shows_direction(sent->protocol) ||
-	    !ports_read(skb, &headers) || headers.is_later)
+	if (!ip_read(skb, 0, skb->protocol, &headers))
+		return TC_ACT_UNSPEC;
+	if (is_to_blocked(skb, &headers)) {
+		metric_count(DROP_BLOCKED, BLOCK_EGRESS, skb->len);
+		return TC_ACT_SHOT;
+	}
+	if (shows_direction(sent->protocol) || !ports_read(skb, &headers) || headers.is_later)
 		return TC_ACT_UNSPEC;
 	reply = (struct block_flow){
 		sent->destination, sent->source, { sent->ports[1], sent->ports[0] }, sent->protocol

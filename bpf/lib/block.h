@@ -23,6 +23,7 @@
 #define BLOCK_FAMILY_BITS 32
 #define BLOCK_KEY_BITS (BLOCK_FAMILY_BITS + 128)
 #define BLOCK_DIRECTION 1 /* ingress */
+#define BLOCK_EGRESS 2
 #define NS_PER_SECOND 1000000000ull
 
 struct block_key {

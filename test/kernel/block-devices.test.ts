@@ -121,7 +121,7 @@ describe('block lists', () => {
         await assertBlocked('weir-vxlan', [], [A]);
         assert.deepEqual(
           [host.has('weir-vxlan', 'ingress', tcx), host.has('eth0', 'egress', tcx)],
-          [true, false],
+          [true, true],
         );
         host.uplinks = [indexOf('eth1')];
         await lists.add('in', ['20.0.0.3'], { inbound: true });
@@ -131,7 +131,9 @@ describe('block lists', () => {
         await lists.delete('in', 'all');
         await assertBlocked('eth1', [], [A]);
         await assertBlocked('eth0', [A, `${B}:22`], ['20.0.0.3']);
-        assert.deepEqual([host.dropper.faults(), host.has('eth0', 'egress', tcx)], [[], false]);
+        assert.deepEqual([host.dropper.faults(), host.has('eth0', 'egress', tcx)], [[], true]);
+        await lists.delete('a', 'all');
+        assert.equal(host.has('eth0', 'egress', tcx), false);
         for (const name of ['a', 'ssh']) await lists.delete(name, 'all');
         await assertBlocked('eth0', [], [A]);
         assert.deepEqual(host.dropper.devices, []);

@@ -62,7 +62,7 @@ type Frames = Record<string, Packet | Buffer>;
 
 function isDropped(program: BlockProgram, frame: Packet | Buffer, metadata?: Metadata): boolean {
   const [fd, run] = [object.program(program), { data: frame instanceof Packet ? frame.bytes() : frame }];
-  const count = (): bigint => rig.metric(DropReason.DROP_BLOCKED, 1).packets;
+  const count = (): bigint => rig.metric(DropReason.DROP_BLOCKED, program === 'sent' ? 2 : 1).packets;
   const before = count();
   const { retval } = metadata === undefined ? testRun(fd, run) : runWithMetadata(fd, run, metadata);
   assert.deepEqual([retval, count() - before], retval === SHOT ? [SHOT, 1n] : [NEXT, 0n]);
@@ -140,6 +140,19 @@ for (const cast of CASTS) {
     value.writeBigInt64LE(value.readBigInt64LE() - 180_000_000_000n);
     flows.update(key, value);
     check({ drops: { datagram } });
+  });
+
+  test(`${family}: packets to a blocked address are dropped, except DHCP, multicast and broadcast`, () => {
+    const [group, all] = is4 ? ['224.0.0.18', '255.255.255.255'] : ['ff05::2', 'ff02::1'];
+    for (const address of [world.ip, group, all]) list(address);
+    const drops = { sent, tcp: outbound.tcp(), later: sent.payload(long).fragment(8, 8) };
+    const passes = {
+      dhcp: sent.udp({ sourcePort: is4 ? 68 : 546, destinationPort: is4 ? 67 : 547 }),
+      group: sent.ip({ destination: group }),
+      all: sent.ip({ destination: all }),
+      unlisted: sent.ip({ destination: partner.ip }),
+    };
+    check({ drops, passes }, 'sent');
   });
 
   test(`${family}: the host stores only flows whose replies a list would drop and cannot recognize`, () => {

@@ -202,8 +202,8 @@ export class Dropper {
       await this.#attachAll(
         loaded,
         surroundings,
-        // A rule that drops only new connections needs the egress program, so that replies can pass.
-        rules.some(({ flags }) => flags & BlockFlag.BLOCK_OPENS),
+        // The egress program drops packets to group 0, and lets replies pass a rule that drops only new connections.
+        (effective.get(0)?.size ?? 0) > 0 || rules.some(({ flags }) => flags & BlockFlag.BLOCK_OPENS),
       );
     });
   }
@@ -316,15 +316,15 @@ export class Dropper {
 
   /**
    * Attaches the programs to all devices, and then throws the first failure. XDP failures are only recorded. With
-   * `tracksFlows`, the egress program `sent` records the host's connections to listed addresses.
+   * `hasEgress`, the program `sent` checks the packets that leave.
    */
-  async #attachAll(loaded: Loaded, { devices, tunnels }: Surroundings, tracksFlows: boolean): Promise<void> {
+  async #attachAll(loaded: Loaded, { devices, tunnels }: Surroundings, hasEgress: boolean): Promise<void> {
     // The program `boot` also checks frames of VLANs, because their devices do not exist yet.
     const externalProgram = this.#options.metrics === undefined ? 'boot' : 'tc';
     const ofTunnel = ({ name }: Link): BlockProgram => (name === OVERLAY_DEVICE ? 'overlay' : 'wireguard');
     this.#devices = devices;
     const failures = [
-      await this.#attach('egress', loaded, tracksFlows ? devices : [], () => 'sent'),
+      await this.#attach('egress', loaded, hasEgress ? devices : [], () => 'sent'),
       await this.#attach('ingress', loaded, [...devices, ...tunnels], (link) =>
         tunnels.includes(link) ? ofTunnel(link) : externalProgram,
       ),
