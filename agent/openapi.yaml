@@ -1205,13 +1205,13 @@ paths:
   /v1/block/check:
     get:
       operationId: checkBlock
-      summary: Find the entries that contain an address
+      summary: Find the entries that contain an address or a domain
       parameters:
         - {
             name: address,
             in: query,
             required: true,
-            schema: { type: string, x-checks: { minLength: 1, maxLength: 64 } },
+            schema: { type: string, x-checks: { minLength: 1, maxLength: 256 } },
           }
       responses:
         '200':
@@ -1626,6 +1626,7 @@ components:
         entries: { type: integer }
         addresses: { type: integer }
         prefixes: { type: integer }
+        domains: { type: integer, description: 'Domains and their exceptions, if it has any' }
         set: { type: boolean, description: 'It blocks nobody, and rules of the host firewall can name it' }
         inbound: { type: boolean, description: It blocks only new inbound connections }
         ports: { type: string, description: It blocks only packets to these ports }
@@ -1635,7 +1636,7 @@ components:
       required: [list, entry]
       properties:
         list: { type: string }
-        entry: { type: string, description: An address or a CIDR }
+        entry: { type: string, description: 'An address, a CIDR, a domain or an exception for a domain' }
         expiresAt: { type: string, format: date-time }
     BlockEdit:
       type: object
@@ -1651,6 +1652,9 @@ components:
       properties:
         list: { type: string }
         entries: { type: integer, description: Size of the list afterwards }
+        domains:
+          { type: integer, description: 'Domains and exceptions afterwards, if the change has brought any' }
+        skipped: { type: integer, description: Items in files of domains that weir cannot use }
         added: { type: integer }
         removed: { type: integer }
         warnings: { type: array, items: { type: string } }

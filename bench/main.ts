@@ -5,6 +5,7 @@ import type { Family } from '../base/core/index.ts';
 import { adopt } from './adopt.ts';
 import type { Bench } from './bench.ts';
 import { betweenHosts } from './between-hosts.ts';
+import { blockDomains } from './block-domains.ts';
 import { blockImport } from './block-import.ts';
 import { blockXdp } from './block-xdp.ts';
 import { cniAdd } from './cni-add.ts';
@@ -94,6 +95,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   handshakes: { run: handshakes, rounds: 7 },
   sandbox: { run: sandbox, rounds: 7 },
   ui: { run: ui, rounds: 5 },
+  'block-domains': { run: blockDomains, rounds: 11 },
   'block-import': { run: blockImport, rounds: 7 },
   'stalls-set': { run: setStalls, rounds: 3 },
   'stalls-block': { run: blockStalls, rounds: 3 },
@@ -123,6 +125,7 @@ const OF_KUBERNETES = Object.keys(BENCHES).filter((name) => name.startsWith('kub
 const IPV4_ONLY = new Set([
   ...OF_KUBERNETES,
   'floating-failover',
+  'block-domains',
   'block-import',
   'block-xdp',
   'cni-add',

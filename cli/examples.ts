@@ -39,6 +39,7 @@ export const EXAMPLES: readonly Example[] = [
   ['weir block add 203.0.113.7 --for 4h', 'block an address for four hours'],
   ['weir cut shop-web-1', 'cut a container off from all networks, and end its connections'],
   ['weir cut --undo shop-web-1', 'let it connect again'],
+  ['weir block add ads.example', 'keep all containers from resolving a domain'],
   ['weir allow box example.com:443 --for 1h', 'let the container box reach example.com for an hour'],
   ['weir report box', 'show what the container box has reached, and what was denied'],
   ['weir secret set openai --for @openai <key.txt', 'store an API key for the domains of the recipe @openai'],

@@ -17,6 +17,8 @@ export interface FlowEvent extends Omit<Event, 'generation'> {
   revision: number;
   /** The name in a DNS query that the agent has refused. */
   dnsName?: string;
+  /** The block list that has `dnsName`. */
+  blockList?: string;
   /** The client's search domain with which `dnsName` ends. */
   searchDomain?: string | undefined;
 }

@@ -206,6 +206,7 @@ function addDetails(flow: FlowKind, event: FlowEvent, names: FlowNames): void {
   if (event.proxied === 1) flow.proxied = true;
   if (pid !== 0) flow.source.process = { pid, command };
   if (event.dnsName !== undefined) flow.dnsName = event.dnsName;
+  if (event.blockList !== undefined) flow.reason = `Domain is on the block list ${event.blockList}`;
   if (event.searchDomain !== undefined) flow.searchDomain = event.searchDomain;
   const policyLog = rule === 0 ? undefined : names.ruleLog(rule, event.revision);
   if (policyLog !== undefined) flow.policyLog = policyLog;

@@ -178,9 +178,9 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   },
   {
     name: 'scene "l7"',
-    files: 'dns-rules hubble loopback-dns requests-labels secret-access suggest-names',
+    files: 'blocked-domains dns-rules hubble loopback-dns requests-labels secret-access suggest-names',
     sharesProcess: 'by default',
-    concerns: `${PROXY} features/names features/secrets features/suggest observe/hubble`,
+    concerns: `${PROXY} features/block features/names features/secrets features/suggest observe/hubble`,
   },
   { name: 'settings of dockerd', files: 'dockerd-settings', concerns: 'driver ipam network/datapath/stack' },
   { name: 'web page', files: 'ui', concerns: 'ui observe/query' },

@@ -515,7 +515,7 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
   },
   checkBlock: {
     query: {
-      address: c.single(c.checked(c.text(1, 64)), 'required'),
+      address: c.single(c.checked(c.text(1, 256)), 'required'),
     },
   },
   changeAdoption: {

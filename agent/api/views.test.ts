@@ -73,6 +73,7 @@ const parts: Sources = sketchOf<Sources>({
   config: { nodeName: 'host1' },
   hostFirewall: { policy: { isEnforced: false } },
   blockLists: { blockers: () => [] },
+  domainLists: { blocker: () => undefined },
   floatingHolders: () => [],
   identities: { get: (id: number) => ({ labels: LABELS.get(id) }), list: () => [] },
   datapath: {

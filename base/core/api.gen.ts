@@ -32,6 +32,8 @@ export interface BlockList {
   entries: number;
   addresses: number;
   prefixes: number;
+  /** Domains and their exceptions, if it has any */
+  domains?: number;
   /** It blocks nobody, and rules of the host firewall can name it */
   set?: boolean;
   /** It blocks only new inbound connections */
@@ -41,7 +43,7 @@ export interface BlockList {
 }
 export interface BlockEntry {
   list: string;
-  /** An address or a CIDR */
+  /** An address, a CIDR, a domain or an exception for a domain */
   entry: string;
   expiresAt?: string;
 }
@@ -53,6 +55,10 @@ export interface BlockChange {
   list: string;
   /** Size of the list afterwards */
   entries: number;
+  /** Domains and exceptions afterwards, if the change has brought any */
+  domains?: number;
+  /** Items in files of domains that weir cannot use */
+  skipped?: number;
   added: number;
   removed: number;
   warnings: string[];

@@ -63,4 +63,5 @@ export const DROP_REASONS: Readonly<Record<number, readonly [name: string, text:
   244: ["BLOCKED","Source is on a block list"],
   245: ["MOVED","Connection has moved to another host"],
   246: ["NOT_IN_MESH","Other clusters reach only mesh networks"],
+  247: ["BLOCKED_DOMAIN","Domain is on a block list"],
 };

@@ -148,8 +148,8 @@ static __always_inline int proxy_send(struct __sk_buff *skb, struct context *con
 
 /*
  * Handles a packet to port 53: answers it, redirects it to the agent, or leaves it to the caller. `is_routed` means
- * that it is for a neighbour (router/router.h), so the agent does not get it. Returns 0 if it was answered or
- * redirected, DNS_NOT_ANSWERED if the caller must send it, or a drop reason.
+ * that it is for a neighbour (router/router.h), so the agent gets it only for block lists. Returns 0 if it was answered
+ * or redirected, DNS_NOT_ANSWERED if the caller must send it, or a drop reason.
  */
 static __always_inline int container_dns(struct __sk_buff *skb, struct context *context, const struct device *device,
 					 bool is_routed)
@@ -157,7 +157,7 @@ static __always_inline int container_dns(struct __sk_buff *skb, struct context *
 	int reason = is_dns(&context->packet) ? dns_answer(skb) : DNS_NOT_ANSWERED;
 	bool is_for_gateway, is_required;
 
-	if (reason != DNS_NOT_ANSWERED || is_routed)
+	if (reason != DNS_NOT_ANSWERED || (is_routed && (!proxy_filters(context) || proxy_is_required(context))))
 		return reason;
 	/*
 	 * Without Docker's DNS server, a container queries its gateway, where the agent answers. `is_required` means
@@ -176,6 +176,8 @@ static __always_inline int container_dns(struct __sk_buff *skb, struct context *
 	 */
 	if (!is_required && reason != PROXY_AGENT)
 		reason = PROXY_SERVER;
+	if (!reason && proxy_filters(context) && is_dns(&context->packet) && proxy_takes_filtered(skb))
+		reason = PROXY_AGENT;
 	if (reason == PROXY_AGENT || (!reason && is_dns_stream(&context->packet) && proxy_takes(skb, &context->packet)))
 		return proxy_deliver(skb, context);
 	return reason ? reason : DNS_NOT_ANSWERED;

@@ -527,10 +527,17 @@ enum drop_reason {
 	/*
 	 * BLOCKED: Source is on a block list
 	 *
-	 * The packet's source address is on a [block list](block.md). `weir block check ADDRESS` names the list. These
-	 * drops are only counted, and are not shown as flows.
+	 * The packet's source address is on a [block list](block.md), or, in the direction egress, its destination.
+	 * `weir block check ADDRESS` names the list. These drops are only counted, and are not shown as flows.
 	 */
 	DROP_BLOCKED = 244,
+	/*
+	 * BLOCKED_DOMAIN: Domain is on a block list
+	 *
+	 * The container has sent a DNS query for a [blocked domain](block.md#domains), and has got the answer that the
+	 * name does not exist. The flow names the list. No rule can allow it, but `weir block exempt add DOMAIN` does.
+	 */
+	DROP_BLOCKED_DOMAIN = 247,
 
 	/* ## Several clusters */
 

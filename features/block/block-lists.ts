@@ -36,7 +36,7 @@ const MAX_WARNINGS = 20;
 const MAX_EXEMPTIONS = 4_096;
 
 /** The flags of `weir block`, such as `--public-only` as `publicOnly`; cli.ts describes each. */
-interface ChangeOptions extends Partial<
+export interface ChangeOptions extends Partial<
   Record<'set' | 'inbound' | 'publicOnly' | 'allowEmpty', boolean | undefined>
 > {
   ports?: string | undefined;
@@ -212,7 +212,8 @@ export class BlockLists {
   /** Returns the entries that contain an address, and whether its packets are dropped. Throws UserError BAD_ADDRESS. */
   check(text: string): api.BlockCheck {
     const prefix = tryAddressPrefix(text);
-    if (prefix === undefined) throw new UserError('BAD_ADDRESS', `"${text}" is not an IP address`);
+    if (prefix === undefined)
+      throw new UserError('BAD_ADDRESS', `"${text}" is not an IP address or a domain`);
     const [address, lists] = [prefixText(prefix), this.store.lists()];
     const found = findMatches(prefix, lists);
     const listed = { address, blocked: false, entries: found.map(({ entry }) => entry) };
@@ -325,7 +326,7 @@ async function readFiles(
   let all = Entries.NONE;
   for (const file of files) {
     const read = await parseList(file, untilAfter(seconds));
-    if (read.size === 0 && allowEmpty !== true)
+    if (read.size + (file.domains?.size ?? 0) === 0 && allowEmpty !== true)
       throw invalidList(`${file.name} has no entries`, 'check the download; --allow-empty empties the list');
     all = await uniteInTurns([all, read]);
     if (files.length > 1 && all.size > 2 * MAX_ENTRIES)
@@ -355,7 +356,7 @@ function requireSameKind(list: string, former: List, next: List): void {
   throw invalidList(`${list} is ${kind}`, `${option}, or run weir block delete --all --list ${list} first`);
 }
 
-function requireName(list: string): void {
+export function requireName(list: string): void {
   if (list === CROWDSEC_LIST)
     throw invalidList(`the list ${list} has the decisions of CrowdSec`, 'change them with cscli decisions');
   if (!NAME.test(list))
@@ -373,7 +374,7 @@ function requireBlockable(prefix: Prefix, exemptions: Exemptions): void {
   });
 }
 
-function shortened(warnings: string[]): string[] {
+export function shortened(warnings: string[]): string[] {
   const omitted = warnings.length - MAX_WARNINGS;
   return omitted > 0 ? [...warnings.slice(0, MAX_WARNINGS), `and ${omitted} more`] : warnings;
 }

@@ -39,7 +39,11 @@ const MAX_LINES = 2_200_000;
 const MAX_FILES = 32;
 const LINE_FEED = 0x0a;
 const FORCE = 'also block the client of an open SSH connection';
-const ENTRIES = 'addresses, CIDRs, or ranges as FIRST-LAST';
+const ENTRIES = 'addresses, CIDRs, ranges as FIRST-LAST, or domains with their subdomains';
+const DOMAIN_NOTE = `Containers on this host's weir networks cannot resolve blocked domains. This does not stop DNS over
+HTTPS or TLS, a proxy, an alias (CNAME), or connections to an address that a container already knows.
+While the agent is stopped, containers without rules on DNS names can resolve them.
+`;
 
 interface Options extends OutputOptions {
   list: string;
@@ -74,19 +78,25 @@ function importQuery(options: Options): NonNullable<ApiRequest<'importBlockList'
   };
 }
 
-function changeText({ list, entries, added, removed }: api.BlockChange): string {
-  return `List ${list}: ${entries} ${entries === 1 ? 'entry' : 'entries'} (${added} added, ${removed} removed)\n`;
+function changeText({ list, entries, added, removed, skipped = 0 }: api.BlockChange): string {
+  const rest = skipped > 0 ? `, ${skipped} skipped` : '';
+  return `List ${list}: ${entries} ${entries === 1 ? 'entry' : 'entries'} (${added} added, ${removed} removed${rest})\n`;
 }
 
 function listsText(lists: api.BlockList[]): string {
   const isMixed = !lists.every(dropsAll);
+  const hasDomains = lists.some(({ domains }) => domains !== undefined);
   const rows = lists.map((list) => [
     list.name,
     list.addresses,
     list.prefixes,
+    ...(hasDomains ? [list.domains ?? 0] : []),
     ...(isMixed ? [scopeText(list)] : []),
   ]);
-  return table(['LIST', 'ADDRESSES', 'PREFIXES', ...(isMixed ? ['BLOCKS'] : [])], rows);
+  return table(
+    ['LIST', 'ADDRESSES', 'PREFIXES', ...(hasDomains ? ['DOMAINS'] : []), ...(isMixed ? ['BLOCKS'] : [])],
+    rows,
+  );
 }
 
 function entriesText(entries: api.BlockEntry[]): string {
@@ -170,6 +180,7 @@ async function change<Id extends 'importBlockList' | 'editBlockList' | 'deleteBl
     .call(operation, { ...call, id: requireList(options.list), outcomeHint });
   for (const warning of result.warnings) context.io.err(`Warning: ${printable(warning)}\n`);
   await show(context.io, options, result, changeText);
+  if (result.domains !== undefined) context.io.err(DOMAIN_NOTE);
   if (options.rollback !== undefined)
     context.io.err(
       `The change is rolled back in ${durationText(options.rollback)} unless you run \`weir policy confirm\`.\n`,
@@ -184,7 +195,9 @@ function withBlocking(command: Command): Command {
 }
 
 function addExemptions(group: Command, context: Context): void {
-  const exempt = group.command('exempt').description('keep addresses from being blocked by any list or ban');
+  const exempt = group
+    .command('exempt')
+    .description('keep addresses and domains from being blocked by any list or ban');
   const print = (command: Command, all: string[]): Promise<void> =>
     show(context.io, command.opts<OutputOptions>(), all, () =>
       table(
@@ -200,7 +213,7 @@ function addExemptions(group: Command, context: Context): void {
       context.io.err(`Warning: ${printable(warning)}\n`);
   };
   withOutput(exempt.command('add'))
-    .description('never block these sources')
+    .description('never block these addresses or domains')
     .argument('<entries...>', ENTRIES)
     .action((add: string[], _options: Options, command: Command) => edit(command, { add }));
   withOutput(exempt.command('delete'))
@@ -217,7 +230,7 @@ function addExemptions(group: Command, context: Context): void {
 
 function addChanges(group: Command, context: Context): void {
   withBlocking(group.command('add'))
-    .description('drop all packets from these sources, also those of open connections')
+    .description('drop all packets from and to addresses, or keep containers from resolving domains')
     .argument('<entries...>', ENTRIES)
     .option('--list <name>', 'the list', 'manual')
     .option('--for <time>', 'unblock them after this time, such as 4h', forSeconds(3_650))
@@ -238,7 +251,7 @@ function addChanges(group: Command, context: Context): void {
     });
   withBlocking(group.command('import'))
     .description('replace a list by the entries of one or more files')
-    .argument('<file>', 'one entry in a line; - is standard input')
+    .argument('<file>', 'addresses, domains, a hosts file or an AdGuard list; - is standard input')
     .argument('[more...]', 'further files, each in its own form')
     .requiredOption('--list <name>', 'the list')
     .option('--for <time>', 'unblock them after this time, such as 2d', forSeconds(3_650))
@@ -258,7 +271,7 @@ function addChanges(group: Command, context: Context): void {
 export function addBlock(program: Command, context: Context): void {
   const group = program
     .command('block')
-    .description('block source addresses for this host and all its containers');
+    .description('block addresses for this host and its containers, and domains for containers');
   addChanges(group, context);
   addExemptions(group, context);
   withOutput(group.command('list'))
@@ -277,8 +290,8 @@ export function addBlock(program: Command, context: Context): void {
         );
     });
   withOutput(group.command('check'))
-    .description('show the entries that contain an address; exit with 1 if it is not blocked')
-    .argument('<address>', 'IPv4 or IPv6 address')
+    .description('show the entries that contain an address or a domain; exit with 1 if it is not blocked')
+    .argument('<address>', 'IPv4 or IPv6 address, or domain')
     .action(async (address: string, options: OutputOptions, command: Command) => {
       const result = await context.client(command).call('checkBlock', { query: { address } });
       await show(context.io, options, result, checkText);

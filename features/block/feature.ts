@@ -12,12 +12,14 @@ import {
   type Call,
   gauge,
   isLoopbackServer,
+  type Metric,
   nameserversIn,
   readBuild,
   readHostFile,
   RESOLV_CONF,
   type Routes,
   type Subsystem,
+  type Task,
 } from '../../base/core/index.ts';
 import {
   auditLogSubsystem,
@@ -31,8 +33,11 @@ import { clusterSettings } from '../../cluster/settings.ts';
 import { datapathSubsystem, extensionsSubsystem } from '../../network/feature.ts';
 import type { NetworkConfig } from '../../network/settings.ts';
 import { multiHostSubsystem } from '../multi-host/feature.ts';
+import { dnsSubsystem } from '../names/feature.ts';
+import { AllLists } from './all-lists.ts';
 import { BlockLists } from './block-lists.ts';
 import { Bouncer } from './crowdsec/bouncer.ts';
+import { DomainLists } from './domains/domain-lists.ts';
 import { Dropper } from './dropper/dropper.ts';
 import type { Needed } from './exemptions.ts';
 import { BLOCK_FOLDER } from './list-files.ts';
@@ -61,7 +66,35 @@ export const storedListsSubsystem = defineSubsystem({
   },
 });
 
+/** Reads the blocked domains, and has the agent's DNS servers refuse them from their first query on. */
+const domainsSubsystem = defineSubsystem({
+  name: 'blocked domains',
+  needs: [storedListsSubsystem, dnsSubsystem],
+  open: async ({ storedLists, blockedNames, supervisor }): Promise<Subsystem & { domains: DomainLists }> => {
+    const domains = await DomainLists.open(storedLists.folder);
+    let expiry: Task | undefined;
+    const enforce = (): void => {
+      blockedNames.use(domains.lists().size > 0 ? (name) => domains.blocker(name)?.list : undefined);
+      expiry?.wake();
+    };
+    domains.onChange.add(enforce);
+    enforce();
+    return {
+      domains,
+      comparisons: [domains.comparison()],
+      serve: () => {
+        expiry = supervisor.start({ name: 'remove expired domains', run: () => domains.removeExpired() });
+      },
+      close: async () => {
+        await expiry?.stop();
+        await domains.saveAgain();
+      },
+    };
+  },
+});
+
 const NEEDS = [
+  domainsSubsystem,
   blockSettings,
   clusterSettings,
   auditLogSubsystem,
@@ -75,7 +108,7 @@ type Inputs = InputsOf<typeof NEEDS>;
 export const blockSubsystem = defineSubsystem({
   name: 'block lists',
   needs: NEEDS,
-  open: (inputs): Subsystem & { blockLists: BlockLists } => {
+  open: (inputs): Subsystem & { blockLists: BlockLists; domainLists: DomainLists } => {
     const { config, datapath, supervisor, log, storedLists: stored } = inputs;
     const blockLists = new BlockLists({
       stored,
@@ -88,6 +121,7 @@ export const blockSubsystem = defineSubsystem({
       supervisor,
     });
     const { store } = blockLists;
+    const all = new AllLists(blockLists, inputs.domains);
     for (const event of [datapath.hosts.onChange, datapath.balancer.onPublished])
       event.add(() => store.noteChange());
     offerRollback(inputs, store);
@@ -105,21 +139,11 @@ export const blockSubsystem = defineSubsystem({
     );
     return {
       blockLists,
-      routes: blockRoutes(blockLists),
-      metrics: () => [
-        gauge(
-          'weir_block_entries',
-          'Entries of a block list',
-          blockLists.lists().map(({ name, entries }) => [{ list: name }, entries]),
-        ),
-        gauge(
-          'weir_block_import_timestamp_seconds',
-          'Time of the last successful import of a block list',
-          Array.from(stored.imports.all, ([list, time]) => [{ list }, time]),
-        ),
-      ],
+      domainLists: inputs.domains,
+      routes: blockRoutes(all),
+      metrics: () => blockMetrics(all, stored),
       comparisons: store.comparisons(),
-      status: { block: () => blockLists.status(), crowdsec: () => bouncer?.status() },
+      status: { block: () => all.status(), crowdsec: () => bouncer?.status() },
       restore: () => blockLists.restore({ hasCrowdsec: bouncer !== undefined }),
       serve: tasks.serve,
       close: async () => {
@@ -129,6 +153,21 @@ export const blockSubsystem = defineSubsystem({
     };
   },
 });
+
+function blockMetrics(lists: AllLists, stored: StoredLists): Metric[] {
+  return [
+    gauge(
+      'weir_block_entries',
+      'Entries of a block list',
+      lists.lists().map(({ name, entries }) => [{ list: name }, entries]),
+    ),
+    gauge(
+      'weir_block_import_timestamp_seconds',
+      'Time of the last successful import of a block list',
+      Array.from(stored.imports.all, ([list, time]) => [{ list }, time]),
+    ),
+  ];
+}
 
 /**
  * Returns the host's DNS servers, etcd's members and CrowdSec's API. No list may block these. A server whose URL has a

@@ -70,7 +70,7 @@ export async function countWithoutInTurns(entries: Entries, other: Entries): Pro
 }
 
 /** Adds the words of the entries to a hash, and resolves to its digest in hexadecimal digits. */
-export async function digestInTurns(hash: Hash, { words }: Entries): Promise<string> {
+export async function digestInTurns(hash: Hash, { words }: { words: ArrayBufferView }): Promise<string> {
   const bytes = new Uint8Array(words.buffer, words.byteOffset, words.byteLength);
   for (let at = 0; at < bytes.length; at += HASHED_BYTES) {
     if (at > 0) await nextTurn();

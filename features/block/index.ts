@@ -3,9 +3,12 @@
  * stored and in force when its call resolves, and a refused one changes nothing. Entries stay in force, and expire,
  * without the agent. Without entries and XDP, nothing is in the kernel and no task runs. Note: lists belong to one
  * host. If a host relays a client to a service's backend on another host, the lists of both hosts apply.
+ *
+ * A list can also have domains, which containers cannot resolve. These are in force only while the agent runs.
  */
 export { digestInTurns } from './in-turns.ts';
 export { BlockLists } from './block-lists.ts';
+export type { DomainLists } from './domains/domain-lists.ts';
 export { Dropper } from './dropper/dropper.ts';
 export { loadAtBoot } from './load-at-boot.ts';
 export type { Entries } from './entries.ts';

@@ -6,6 +6,7 @@
  */
 import { type api, describeError } from '../../base/core/index.ts';
 import { bootSeconds } from './boot-time.ts';
+import type { DomainLists } from './domains/domain-lists.ts';
 import type { Dropper } from './dropper/dropper.ts';
 import { Entries, MAX_ENTRIES } from './entries.ts';
 import { publicPart } from './exemptions.ts';
@@ -28,10 +29,8 @@ interface Sources {
 export function blockStatus(sources: Sources): api.Component | undefined {
   const { store, stored, dropper } = sources;
   const lists = [...store.lists()];
-  const remedy = (name: string): string =>
-    name === EXEMPT ? 'add the exemptions again' : `import or delete the list ${name}`;
   const failures = [
-    ...[...stored.unreadable].map(([name, reason]) => `${reason}; ${remedy(name)}`),
+    ...unreadableLines(stored.unreadable),
     ...(store.failure === undefined ? [] : [`not in force: ${describeError(store.failure)}`]),
   ];
   if (failures.length > 0) return { state: 'failure', message: failures.join('; ') };
@@ -50,6 +49,28 @@ export function blockStatus(sources: Sources): api.Component | undefined {
       ...Object.fromEntries(lists.map(([name, { entries }]) => [`list ${name}`, entries.size])),
     },
   };
+}
+
+/** Adds the blocked domains to the status of the addresses. */
+export function withDomainStatus(
+  status: api.Component | undefined,
+  domains: DomainLists,
+): api.Component | undefined {
+  const [lists, failures] = [[...domains.lists().values()], unreadableLines(domains.unreadable)];
+  if (lists.length + failures.length === 0) return status;
+  const sum = lists.reduce((total, { size }) => total + size, 0);
+  const sizes = `${counted(sum, 'domain', 'domains')} in ${counted(lists.length, 'list', 'lists')}`;
+  return {
+    ...status,
+    state: failures.length > 0 ? 'failure' : (status?.state ?? 'ok'),
+    message: [...failures, status?.message, sum > 0 && sizes].filter(Boolean).join('; '),
+  };
+}
+
+function unreadableLines(reasons: ReadonlyMap<string, string>): string[] {
+  const remedy = (name: string): string =>
+    name === EXEMPT ? 'add the exemptions again' : `import or delete the list ${name}`;
+  return Array.from(reasons, ([name, reason]) => `${reason}; ${remedy(name)}`);
 }
 
 /**

@@ -1,10 +1,11 @@
 /**
- * Assembles and starts the DNS proxy of the agent (weir's daemon). The datapath (weir's eBPF programs) redirects three
+ * Assembles and starts the DNS proxy of the agent (weir's daemon). The datapath (weir's eBPF programs) redirects four
  * kinds of queries to it:
  * - All queries of a container with "DNS rules": egress rules with DNS names, such as `weir.egress=example.com`. The
  *   proxy refuses other names, and allows the addresses in each answer.
  * - Queries over TCP, in which the datapath cannot answer the names of services and containers itself.
  * - Queries to a network's gateway, which is the DNS server of containers that Docker does not run (gateway-dns.ts).
+ * - All other queries while a block list has domains (blocked-names.ts).
  *
  * This file only connects the parts: the redirection, the servers for UDP (proxy/datagrams.ts) and TCP
  * (proxy/proxy.ts), and the rules. `client` is always a container's address, and `server` the address to which it has
@@ -14,11 +15,13 @@ import { DnsRedirect, type Repair } from '../../network/datapath/index.ts';
 import type { FlowEvent } from '../../observe/index.ts';
 import { BugError, TCP, UDP } from '../../base/core/index.ts';
 import type { Subsystem } from '../../base/core/index.ts';
+import type { BlockedNames } from './blocked-names.ts';
 import { GatewayDns } from './gateway-dns.ts';
 import type { NamesOptions } from './options.ts';
 import { DatagramProxy } from './proxy/datagrams.ts';
-import { orIgnore, UNRESTRICTED } from './proxy/name-rules.ts';
+import { orIgnore } from './proxy/name-rules.ts';
 import { DnsProxy } from './proxy/proxy.ts';
+import { Relay } from './proxy/relay.ts';
 import { deniedQueryEvent, refusedAnswerEvent } from './rules/denied-query.ts';
 import { DnsRules, type DnsRulesOptions } from './rules/dns-rules.ts';
 import type { SeenQueries } from './seen/seen-queries.ts';
@@ -34,6 +37,7 @@ interface Options
   publish: (event: Omit<FlowEvent, 'revision'>) => void;
   /** Gets each answer, so that the query appears as a flow. */
   seen: SeenQueries;
+  blockedNames: BlockedNames;
 }
 
 /**
@@ -41,24 +45,18 @@ interface Options
  * with DNS rules wait for it.
  */
 export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules; gateways: GatewayDns } {
-  const { datapath, endpoints, nameMap, runtime, seen } = options;
+  const { datapath, blockedNames, nameMap, seen } = options;
   const { object } = datapath;
   let redirect: DnsRedirect | undefined;
   const rules = openRules(options);
   const gateways = new GatewayDns({ ...options, dnsRules: rules });
-  const datagrams = new DatagramProxy({
-    port: DNS_PORT,
-    listen: (server) => {
-      if (redirect === undefined) throw new BugError('the DNS proxy is closed');
-      return redirect.openDatagramsOf(server);
-    },
-    serverOf: (client) => redirect?.serverOf(client),
-    gatewayOf: (client, server) => gateways.of(client, server),
-    // The container may have lost its DNS rules since it sent the query.
-    rulesOf: (client, server) => rules.of(client, server, UDP) ?? UNRESTRICTED,
-    onResponse: (response, ends) => seen.report(response, ends),
+  const datagrams = openDatagramProxy({ ...options, gateways, rules }, () => {
+    if (redirect === undefined) throw new BugError('the DNS proxy is closed');
+    return redirect;
   });
+  blockedNames.onChange.add(() => redirect?.setFiltering(blockedNames.isActive));
   const proxy = new DnsProxy({
+    blockedNames,
     rulesOf: (client, server) => rules.of(client, server, TCP),
     gatewayOf: (client, server) => gateways.of(client, server),
     resolverOf: (client) => {
@@ -66,8 +64,7 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
       return (name) => nameMap.resolve(name, groups, flags);
     },
     connect: (client, server) => {
-      const sandbox = endpoints.sandboxOf(client);
-      const path = sandbox === undefined ? undefined : runtime.namespaceOf(sandbox);
+      const path = namespacePath(options, client);
       return path === undefined ? undefined : redirect?.connect(path, client, server);
     },
     redirect: (client, isOn) => redirect?.set(client, isOn),
@@ -85,6 +82,7 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
     redirect = await DnsRedirect.open(object);
     for (const fd of redirect.openListeners()) await proxy.listen({ fd });
     for (const socket of redirect.openDatagrams()) datagrams.serve(socket);
+    redirect.setFiltering(blockedNames.isActive);
     answerWaiting(redirect, { datagrams, gateways, rules });
   };
   let repair: Repair | undefined;
@@ -101,6 +99,32 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
       stop();
     },
   };
+}
+
+/** Returns the path of a container's network namespace; undefined if the container has ended. */
+function namespacePath({ endpoints, runtime }: Options, client: string): string | undefined {
+  const sandbox = endpoints.sandboxOf(client);
+  return sandbox === undefined ? undefined : runtime.namespaceOf(sandbox);
+}
+
+function openDatagramProxy(
+  options: Options & { gateways: GatewayDns; rules: DnsRules },
+  redirect: () => DnsRedirect,
+): DatagramProxy {
+  const { blockedNames, gateways, rules, seen } = options;
+  return new DatagramProxy({
+    port: DNS_PORT,
+    listen: (server) => redirect().openDatagramsOf(server),
+    serverOf: (client) => redirect().serverOf(client),
+    gatewayOf: (client, server) => gateways.of(client, server),
+    rulesOf: (client, server) => rules.of(client, server, UDP),
+    onResponse: (response, ends) => seen.report(response, ends),
+    blockedNames,
+    relay: new Relay((client) => {
+      const path = namespacePath(options, client);
+      return path === undefined ? undefined : redirect().openDirect(path, client);
+    }),
+  });
 }
 
 /**

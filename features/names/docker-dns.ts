@@ -7,7 +7,8 @@
  * Names of weir's services would then not resolve, rules with DNS names would allow nothing, and a container without
  * any access could still send data in DNS queries. So the agent takes over the queries inside the network namespace of
  * such a container (served-container.ts). It also does so on networks that span several hosts, where Docker knows only
- * the containers of this host. All other containers keep Docker's server, and weir gets copies of its answers.
+ * the containers of this host, and for all containers while a block list has domains. All other containers keep
+ * Docker's server, and weir gets copies of its answers.
  *
  * For example, a container with `weir.egress=example.com` sends a query to 127.0.0.11. The agent receives it, checks
  * the name, forwards it to the server that Docker would use, and allows the addresses before it replies. Docker
@@ -117,13 +118,14 @@ class DockerDns {
 
   /** Returns the preferred endpoint of each container among `due`, by `clientKey`. */
   #wantedClients(due: readonly Endpoint[]): Map<string, Client> {
-    const { datapath, nameMap, endpoints, replicas } = this.#options;
+    const { blockedNames, datapath, nameMap, endpoints, replicas } = this.#options;
     const clients = new Map<string, Client>();
     const inCluster = replicas.clients(due);
     // The results are cached, because this runs several times while a container starts, and most containers share an
     // identity or a network with others.
     const allowsDns = remembering((identity: number) => datapath.enforcement.allowsDns(identity));
     const usesNames = remembering((group: number) => nameMap.isUsedBy([group]));
+    const needsNames = ({ groups }: Owner): boolean => blockedNames.isActive || groups.some(usesNames);
     for (const { addresses, endpointId, owner } of due) {
       if (owner === undefined || owner.lacksResolver === true) continue;
       const [address = ''] = addresses;
@@ -135,7 +137,7 @@ class DockerDns {
         address,
         endpointId,
         owner,
-        needsAgent: hasRules || owner.groups.some(usesNames) || this.#hasJustWaited({ sandbox, endpointId }),
+        needsAgent: hasRules || needsNames(owner) || this.#hasJustWaited({ sandbox, endpointId }),
         hasRules,
         // A container has the identity `init` until its labels are known.
         isWaiting: hasRules && owner.identity === RESERVED.init,
@@ -182,8 +184,8 @@ class DockerDns {
     const isReady = this.#readServers(served, client) || this.#countAndCheckLate(client);
     const mustServeNow = isReady || client.isWaiting || this.#served.has(key);
     // A container that can resolve containers of other hosts is served before its DNS servers are known, because nginx
-    // resolves its upstreams once, as soon as it starts.
-    if (!mustServeNow && !client.hasReplicas) return false;
+    // resolves its upstreams once, as soon as it starts. Block lists must hold for such a first query too.
+    if (!mustServeNow && !client.hasReplicas && !this.#options.blockedNames.isActive) return false;
     this.#served.set(key, served);
     const error = update(served, client, isReady);
     if (error !== undefined) return mustServeNow && error;
@@ -290,6 +292,11 @@ export function openDockerDns(
       task?.wake(); // The task retries, and reports the error.
     }
   };
+  // The first blocked domain must be in force when its command returns.
+  options.blockedNames.onChange.add(() => {
+    wake();
+    if (task !== undefined) prepare();
+  });
   return {
     prepare,
     serve: () => {

@@ -24,7 +24,9 @@ import {
   runtimeSubsystem,
 } from '../../network/feature.ts';
 import { monitorSubsystem } from '../../observe/feature.ts';
+import type { FlowEvent } from '../../observe/index.ts';
 import { allowedProxies, refusedNames } from './allowed-proxies.ts';
+import { BlockedNames } from './blocked-names.ts';
 import { openDnsProxy } from './dns-proxy.ts';
 import { openDockerDns } from './docker-dns.ts';
 import { type LearnedNames, openLearnedNames } from './learned/learned-names.ts';
@@ -97,15 +99,18 @@ export const dnsSubsystem = defineSubsystem({
     monitor.onDroppedQuery.add(({ time, source, sourcePort }) =>
       seen.droppedName(time, { address: source, port: sourcePort }),
     );
+    const publish = (event: Omit<FlowEvent, 'revision'>): void => {
+      seen.drain(); // Earlier answers are published first.
+      // The datapath's configuration has the generation of the policy in force, which gives its revision.
+      const revision = revisions.revisionOf(datapath.object.maps.config.get(0)?.generation ?? 0);
+      monitor.publish({ ...event, revision });
+    };
+    const blockedNames = new BlockedNames({ datapath, publish });
     const proxy = openDnsProxy({
       ...inputs,
       seen,
-      publish: (event) => {
-        seen.drain(); // Earlier answers are published first.
-        // The datapath's configuration has the generation of the policy in force, which gives its revision.
-        const revision = revisions.revisionOf(datapath.object.maps.config.get(0)?.generation ?? 0);
-        monitor.publish({ ...event, revision });
-      },
+      publish,
+      blockedNames,
       onUsed: (...use) => void onServerUsed.emit(...use),
       proxiedNames: inputs.proxied[0],
     });
@@ -120,6 +125,7 @@ export const dnsSubsystem = defineSubsystem({
       seen,
       onServerUsed,
       forwarding,
+      blockedNames,
       dnsRules: proxy.dnsRules,
       serve: async () => {
         await reader.serve?.();

@@ -13,6 +13,7 @@
 import { connect } from 'node:net';
 import { monotonicClock, nameserversIn, pairText, readHostFile, RESOLV_CONF } from '../../base/core/index.ts';
 import type { Endpoint } from '../../network/datapath/index.ts';
+import type { BlockedNames } from './blocked-names.ts';
 import type { NamesOptions } from './options.ts';
 import { ContainerDns, type Route } from './proxy/container.ts';
 import { UNRESTRICTED } from './proxy/name-rules.ts';
@@ -27,6 +28,7 @@ const MAX_AGE_MS = 1000;
 
 interface GatewayDnsOptions extends Pick<NamesOptions, 'datapath' | 'nameMap' | 'networks' | 'runtime'> {
   dnsRules: Pick<DnsRules, 'ofForwarded'>;
+  blockedNames: Pick<BlockedNames, 'refuse'>;
   seen: Pick<SeenQueries, 'report'>;
 }
 
@@ -127,16 +129,19 @@ export class GatewayDns {
   }
 
   #open(endpoint: Endpoint, client: string, gateway: string): ContainerDns {
-    const { nameMap, seen } = this.#options;
+    const { blockedNames, nameMap, seen } = this.#options;
+    const server = { address: gateway, port: PORT };
     return new ContainerDns({
       port: PORT,
       resolve: (name) => nameMap.resolve(name, endpoint.owner?.groups ?? []),
       routesOf: (protocol) => this.#dnsRoutes(endpoint, { client, gateway, protocol }),
+      refuseBlocked: (query, { port, protocol }, isLocal) =>
+        blockedNames.refuse(query, { client: { address: client, port }, server, protocol }, isLocal),
       connect: (host) => connect({ host, port: PORT }),
       onResponse: (response, { port, protocol }) =>
         seen.report(response, {
           client: { address: client, port },
-          server: { address: gateway, port: PORT },
+          server,
           protocol,
         }),
     });

@@ -18,6 +18,7 @@ import {
   type Owner,
   type QueryShare,
 } from '../../network/datapath/index.ts';
+import type { BlockedNames } from './blocked-names.ts';
 import { ContainerDns, type ContainerDnsOptions } from './proxy/container.ts';
 import type { NamesOptions } from './options.ts';
 import type { Replicas } from './replicas.ts';
@@ -33,6 +34,7 @@ const HANDOVER_MS = 5000;
 
 export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'nameMap' | 'files'> {
   dnsRules: DnsRules;
+  blockedNames: BlockedNames;
   seen: SeenQueries;
   replicas: Pick<Replicas, 'of'>;
   resolvers: DockerResolvers;
@@ -122,6 +124,8 @@ export class ServedContainer {
     const { needsAgent, hasReplicas, owner } = this.#client;
     if (!needsAgent) return 'none';
     if (!this.#isForwardedInside || hasReplicas) return 'all';
+    // Docker may forward through an interface of another driver, where no query is checked against block lists.
+    if (this.#parts.blockedNames.isActive) return 'all';
     // Take over TCP. If the agent ends during a query, the client connects again, whereas Docker would give up.
     return this.#parts.datapath.enforcement.hasNames(owner.identity) ? 'tcp' : 'none';
   }
@@ -152,6 +156,7 @@ export class ServedContainer {
     const { endpoint } = datapath.object.maps;
     const [{ path }, { address }] = [this, this.#client];
     const groups = (): number[] => endpoint.get(address)?.groups ?? [];
+    const docker = { address: DOCKER_DNS, port: PORT };
     return new ContainerDns({
       sockets,
       isOfDocker: (name) => files.resolves(this.#client.owner.containerId, name),
@@ -168,9 +173,15 @@ export class ServedContainer {
       onResponse: (response, { port, protocol }) =>
         seen.reportOfDocker(response, {
           client: { address, port },
-          server: { address: DOCKER_DNS, port: PORT },
+          server: docker,
           protocol,
         }),
+      refuseBlocked: (query, { port, protocol }, isLocal) =>
+        this.#parts.blockedNames.refuse(
+          query,
+          { client: { address, port }, server: docker, protocol },
+          isLocal,
+        ),
       docker: DOCKER_DNS,
       port: PORT,
       openDatagrams: () => resolvers.openDatagrams(path),

@@ -10,7 +10,7 @@ import type { Endpoints, Networks } from '../../network/endpoint/index.ts';
 import type { AddressSources, EndpointSources } from '../../network/index.ts';
 import type { ServiceRegistry } from '../../network/service/index.ts';
 import type { PolicyLabelsMode, ProxyLimits, SecretLookup } from '../../policy/index.ts';
-import type { BlockLists } from '../block/index.ts';
+import type { BlockLists, DomainLists } from '../block/index.ts';
 import type { HostConnection, HostFirewall } from '../firewall/index.ts';
 import type { LearnedNames } from '../names/index.ts';
 import type { ClusterContainers, ClusterHosts } from '../multi-host/index.ts';
@@ -63,6 +63,7 @@ export interface PreviewSources extends ReportSources, SnapshotSources {
 /** The parts that decide on a connection besides the policy of containers. */
 export interface EdgeSources {
   blockLists: Pick<BlockLists, 'blockers'>;
+  domainLists: Pick<DomainLists, 'blocker'>;
   /** Returns the hosts that hold a floating address. */
   floatingHolders: (address: string) => readonly string[];
   hostFirewall: Pick<HostFirewall, 'host' | 'mode' | 'policy'>;

@@ -196,6 +196,7 @@ test('a packet keeps all its own values among similar ones', () => {
         pid: [8],
         command: ['wget'],
         dnsName: ['api.test'],
+        blockList: ['ads'],
         searchDomain: ['test'],
       },
     });

@@ -85,6 +85,7 @@ function hasSameHeaders(a: FlowEvent, b: FlowEvent): boolean {
     a.icmpType === b.icmpType &&
     a.icmpCode === b.icmpCode &&
     a.dnsName === b.dnsName &&
+    a.blockList === b.blockList &&
     a.searchDomain === b.searchDomain
   );
 }

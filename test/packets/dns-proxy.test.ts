@@ -4,7 +4,13 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { openAnyAddress } from '../../base/kernel/index.ts';
-import { decodeUnanswered, decodeUnansweredKey, EndpointFlag, unansweredSize } from '../../bpf/index.ts';
+import {
+  ConfigFlag,
+  decodeUnanswered,
+  decodeUnansweredKey,
+  EndpointFlag,
+  unansweredSize,
+} from '../../bpf/index.ts';
 import { PEER_DNS } from '../../policy/index.ts';
 import { CASTS } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
@@ -36,6 +42,14 @@ function listen(rig: Rig): void {
   rig.maps.proxy.set(0, { ifindex: rig.ifindex('bridge'), netns: CURRENT, mac: INSIDE });
   for (const [key] of [...rig.maps.direct.entries()]) rig.maps.direct.delete(key);
   rig.maps.name.set({ group: FRONT, name: '' }, { ip4: '0.0.0.0', ip6: '::' });
+}
+
+/** Blocks domains, on a network without names. */
+function filter(rig: Rig): void {
+  listen(rig);
+  rig.maps.name.delete({ group: FRONT, name: '' });
+  const config = rig.maps.config.get(0)!;
+  rig.maps.config.set(0, { ...config, flags: config.flags | ConfigFlag.CONFIG_DNS_FILTER });
 }
 
 const fromAgent = { program: 'from_proxy', device: 'bridge' } as const;
@@ -81,6 +95,7 @@ for (const { family, web, db, host, unused, world } of CASTS) {
   };
   const [asking, ack] = [query.payload(ASKED), toDb.tcp({ flags: 'A' })];
   const answer = toWeb.udp({ sourcePort: 53, destinationPort: PORT }).payload(dns.response(ASKED));
+  const askingDb = packetFrom(web, db.ip).udp({ sourcePort: PORT, destinationPort: 53 }).payload(ASKED);
   const toGateway = asking.ip({ destination: host.ip });
   /** The runtime of `web` has no DNS server, and its gateway is an address of the host. */
   const withoutResolver = (rig: Rig): void =>
@@ -95,6 +110,36 @@ for (const { family, web, db, host, unused, world } of CASTS) {
 
   runCases(
     [
+      redirected('with blocked domains, queries without DNS rules go to the agent', asking, {
+        given: filter,
+      }),
+      redirected('with blocked domains, a client with many connections is still redirected', opening, {
+        given: (rig) => {
+          filter(rig);
+          rig.maps.direct.set({ address: web.ip, port: 0, protocol: 0 }, 0);
+        },
+      }),
+      direct(
+        'with blocked domains, other protocols on port 53 pass',
+        filter,
+        askingDb.payload(Buffer.alloc(32, 4)),
+      ),
+      direct(
+        'with blocked domains, queries pass while the agent is away',
+        (rig) => {
+          filter(rig);
+          noAgent(rig);
+        },
+        askingDb,
+      ),
+      direct(
+        'with blocked domains, queries of pods pass',
+        (rig) => {
+          filter(rig);
+          rig.place(web, { flags: EndpointFlag.ENDPOINT_POD });
+        },
+        askingDb,
+      ),
       redirected('queries of a container with DNS rules go to the agent, which gets the server', query, {
         given: ruled,
         check: (rig) => {

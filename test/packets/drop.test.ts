@@ -11,6 +11,7 @@ const BEYOND_TESTS = [
   'DROP_NONE',
   'DROP_MAPPING_LOST', // only earlier versions report it
   'DROP_NAME_LIMIT', // only the agent reports it
+  'DROP_BLOCKED_DOMAIN', // only the agent reports it
   'DROP_DNS_NAME', // only the agent reports it: test/lab/dns-rules.test.ts
 ];
 

@@ -2,7 +2,7 @@
 /*
  * Redirects DNS traffic of containers to the agent, weir's daemon. In this file, "proxy" is the agent's DNS proxy, not
  * the L7 proxy. It listens in a network namespace of its own, in which every address is local, so the packets need no
- * translation. There are two cases.
+ * translation. There are three cases.
  *
  * The agent is required for containers whose rules allow DNS names, such as github.com (`proxy_require`). It must see
  * each answer in order to allow the addresses in it. So their queries over UDP and TCP are dropped while the agent is
@@ -13,6 +13,10 @@
  * these names and forwards all other queries. A connection is redirected only while the agent has a socket for it.
  * Connections go directly to their server if the agent is not running, or if the container's networks have no such
  * names.
+ *
+ * While a block list has domains, the agent gets the queries of these other containers over both protocols
+ * (`proxy_filters`). It sends those that are not blocked again from the container's namespace, so policy applies to
+ * them as usual. Without the agent, they go directly to their server.
  */
 #pragma once
 #include "../deliver.h"
@@ -114,6 +118,12 @@ static __always_inline bool proxy_has_names(const struct context *context)
 	return name_find(&buffers->key, context->source.groups);
 }
 
+/* Whether the agent checks the container's queries against block lists. Pods use their cluster's DNS server. */
+static __always_inline bool proxy_filters(const struct context *context)
+{
+	return (context->config.flags & CONFIG_DNS_FILTER) && !(context->source.flags & ENDPOINT_POD);
+}
+
 /* Fills the argument for a socket lookup from the packet, and returns its size. */
 static __always_inline __u32 proxy_tuple(const struct packet *packet, struct bpf_sock_tuple *tuple)
 {
@@ -142,7 +152,8 @@ static __noinline bool proxy_takes_new(struct __sk_buff *skb, __u32 listens)
 		return false;
 	key.address = context->packet.source;
 	key.port = context->packet.tuple.source_port;
-	if (listens && !proxy_is_direct(&context->packet, /* port */ 0) && proxy_has_names(context))
+	if (listens &&
+	    (proxy_filters(context) || (!proxy_is_direct(&context->packet, /* port */ 0) && proxy_has_names(context))))
 		return !bpf_map_update_elem(&weir_handshake, &key, &one, BPF_ANY);
 	bpf_map_delete_elem(&weir_handshake, &key);
 	return false;
@@ -226,6 +237,27 @@ static __always_inline bool proxy_takes_datagram(struct __sk_buff *skb, const st
 		return false;
 	bpf_sk_release(sock);
 	return !bpf_map_update_elem(&weir_query, key, &packet->destination, BPF_ANY);
+}
+
+/*
+ * Whether to redirect a datagram to port 53 for the check against block lists. Other protocols on that port, such as a
+ * VPN, are left alone. A fragmented query is lost, because only its first fragment is redirected.
+ */
+static __noinline bool proxy_takes_filtered(struct __sk_buff *skb)
+{
+	const struct context *context = context_get();
+	struct client_port key = {};
+	struct dns_header header;
+
+	if (!context || context->packet.fragment == FRAGMENT_LATER || !is_forwardable(&context->packet.destination))
+		return false;
+	if (bpf_skb_load_bytes(skb, context->packet.l4 + DNS_MESSAGE, &header, sizeof(header)) < 0 ||
+	    (header.flags & bpf_htons(DNS_RESPONSE | DNS_OPCODE)) || header.questions != bpf_htons(1))
+		return false;
+	key.address = context->packet.source;
+	key.port = context->packet.tuple.source_port;
+	key.protocol = IPPROTO_UDP;
+	return !bpf_map_lookup_elem(&weir_direct, &key) && proxy_takes_datagram(skb, &context->packet, &key);
 }
 
 /* Stores a container's UDP query until it is answered, or deletes the query that the agent's datagram answers. */

@@ -38,5 +38,7 @@ export function parseEntry(text: string): Prefix[] {
 function hintFor(text: string): string {
   if (text.startsWith('<')) return 'this looks like a web page: check the download';
   if (/[\p{Cc}\uFFFD]/u.test(text)) return 'this is not text: unpack the file first';
+  if (/[g-z]/i.test(text) && text.includes('.'))
+    return 'write a domain as ads.example, without scheme, port or path, and not in a file of addresses';
   return 'write 192.0.2.7, 2001:db8::/32 or 192.0.2.10-192.0.2.20';
 }

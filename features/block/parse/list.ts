@@ -20,13 +20,15 @@ export interface ListSource {
   /** The name of the file, for messages. */
   name: string;
   chunks: AsyncIterable<Buffer> | Iterable<Buffer>;
+  /** Gets each line first, and takes those that are about domains. `size` is the number of entries in them. */
+  domains?: { take(line: string, number: number): boolean; readonly size: number };
 }
 
 /**
  * Resolves to the entries of a file, each with the expiry time `until`. Throws UserError BLOCK_LIST_INVALID with the
  * number of the first wrong line, or BLOCK_LIST_FULL.
  */
-export async function parseList({ name, chunks }: ListSource, until: number): Promise<Entries> {
+export async function parseList({ name, chunks, domains }: ListSource, until: number): Promise<Entries> {
   const reader = new LineReader();
   // sorting all entries at once would delay other work
   const sorted: Entries[] = [];
@@ -46,7 +48,7 @@ export async function parseList({ name, chunks }: ListSource, until: number): Pr
   try {
     for await (const lines of readLines(chunks)) {
       for (const line of lines) {
-        collect(reader.read(line));
+        if (domains?.take(line, number) !== true) collect(reader.read(line));
         number++;
       }
       await yieldToOthers();

@@ -61,3 +61,19 @@ test('with DNS rules, a query is answered although its parts arrive at long inte
   assert.deepEqual(await once(client, 'data'), [QUERY]);
   client.destroy();
 });
+
+test('a blocked query is refused although its parts arrive at long intervals', async () => {
+  const server = createServer((socket) => socket.on('error', () => {}).resume());
+  const port = await listen(server);
+  const proxy = createServer({ allowHalfOpen: true }, (client) =>
+    serveConnection({
+      ...{ client, resolve: () => undefined, rulesOf: () => undefined },
+      ...{ isFiltered: true, refuseBlocked: () => Buffer.from('no'), connect: () => connect(port, HOST) },
+    }),
+  );
+  const client = connect(await listen(proxy), HOST);
+  client.write(QUERY.subarray(0, 2));
+  await once(server, 'connection');
+  client.end(QUERY.subarray(2));
+  assert.equal(Buffer.concat(await client.toArray()).toString(), '\0\x02no');
+});

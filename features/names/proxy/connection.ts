@@ -26,6 +26,10 @@ const KEEP_ALIVE_MS = 30_000;
 export interface ConnectionOptions {
   client: Socket;
   resolve: Resolve;
+  /** Returns the refusal of a query whose name is on a block list, else undefined. */
+  refuseBlocked?: (query: Buffer) => Buffer | undefined;
+  /** Whether domains are blocked. A query that arrives slowly must then not pass as another protocol. */
+  isFiltered?: boolean;
   /**
    * Returns the container's DNS rules, if it has any. The container may then send nothing but queries that they allow.
    */
@@ -124,12 +128,13 @@ class Connection {
 
   /** Answers, refuses or forwards one query. `message` begins with its length. */
   #query(message: Buffer): void {
-    const { client, resolve, onResponse } = this.#options;
+    const { client, resolve, onResponse, refuseBlocked } = this.#options;
     const [query, rules] = [message.subarray(PREFIX), this.#rules];
     const result = handleQuery(query, {
       client: { port: client.remotePort ?? 0, protocol: TCP },
       resolve,
       onResponse,
+      refuseBlocked,
       routes: () => (rules === undefined ? [] : [{ rules }]),
     });
     if (Buffer.isBuffer(result)) send(client, withLength(result), client);
@@ -149,7 +154,7 @@ class Connection {
   /** Gives up waiting for a query. If the client has sent nothing, it connects, so that the server can send first. */
   #endSilence(): void {
     if (this.#isRestricted) return; // Only DNS is allowed, in which the client sends first.
-    if (this.#firstBytes.length > 0) this.#setProtocol('other');
+    if (this.#firstBytes.length > 0 && this.#options.isFiltered !== true) this.#setProtocol('other');
     else this.#connect();
   }
 

@@ -59,6 +59,8 @@ export interface ContainerDnsOptions {
   hasUnknownNames?: () => boolean;
   /** Finds the names that weir answers itself, such as those of services. */
   resolve: Resolve;
+  /** Returns the refusal of a query whose name is on a block list, unless `isLocal` says that it names a container. */
+  refuseBlocked?: (query: Buffer, client: Client, isLocal: () => boolean) => Buffer | undefined;
   /**
    * Returns the addresses of all containers with a name (its replicas) if other hosts have some of them, null if it
    * does not exist, else undefined.
@@ -204,7 +206,7 @@ export class ContainerDns {
   #route(query: Buffer, client: Client): Buffer | readonly Route[] | undefined {
     const { docker, resolve, routesOf } = this.#options;
     const toDocker = docker === undefined ? undefined : [{ server: docker, rules: UNRESTRICTED }];
-    const name = parseQuestion(query)?.name ?? '';
+    const { name, end } = parseQuestion(query) ?? { name: '', end: HEADER };
     const onResponse = (response: Buffer): void => this.#options.onResponse?.(response, client);
     if (this.#mustWait(name, client)) return undefined;
     const ofReplicas = this.#answerReplicas(query, name, client);
@@ -212,6 +214,8 @@ export class ContainerDns {
       onResponse(ofReplicas);
       return ofReplicas;
     }
+    const blocked = this.#refuseBlocked(query, name, client);
+    if (blocked !== undefined) return blocked;
     if (toDocker !== undefined && this.#isForDocker(name)) return toDocker;
     const routes = (): readonly Route[] => {
       const all = routesOf(client.protocol);
@@ -221,7 +225,7 @@ export class ContainerDns {
     };
     const result = handleQuery(query, { client, resolve, onResponse, routes });
     if (Buffer.isBuffer(result) || result.length > 0) return result;
-    return toDocker ?? refusalResponse(query, parseQuestion(query)?.end, 'nameError');
+    return toDocker ?? refusalResponse(query, end, 'nameError');
   }
 
   /**
@@ -230,6 +234,12 @@ export class ContainerDns {
    */
   #mayBeOfDocker(name: string): boolean {
     return /^[^.]+$/.test(name) && this.#options.hasUnknownNames?.() === true;
+  }
+
+  #refuseBlocked(query: Buffer, name: string, client: Client): Buffer | undefined {
+    const { isOfDocker, refuseBlocked, resolve } = this.#options;
+    const isLocal = (): boolean => isOfDocker?.(name) === true || answerQuery(query, resolve) !== undefined;
+    return refuseBlocked?.(query, client, isLocal);
   }
 
   #isForDocker(name: string): boolean {

@@ -11,10 +11,12 @@
  */
 import { monotonicClock, UDP } from '../../../base/core/index.ts';
 import type { Datagrams } from '../../../base/kernel/index.ts';
+import type { BlockedNames } from '../blocked-names.ts';
 import type { ContainerDns } from './container.ts';
 import { HEADER } from './message.ts';
 import { type NameRules, orIgnore, type QueryEnds } from './name-rules.ts';
 import { handleQuery } from './query.ts';
+import type { Relay } from './relay.ts';
 import { Upstreams } from './upstreams.ts';
 
 /** Limits the sockets for servers. */
@@ -38,7 +40,11 @@ export interface DatagramOptions {
   port: number;
   /** Returns the address to which a query was sent, if it has arrived at a socket that is not bound to one server. */
   serverOf: (client: Client) => string | undefined;
-  rulesOf: (client: string, server: string) => NameRules;
+  /** Returns undefined for a container without DNS rules, whose queries go to `relay`. */
+  rulesOf: (client: string, server: string) => NameRules | undefined;
+  /** It is closed with this object. */
+  relay?: Relay;
+  blockedNames?: Pick<BlockedNames, 'refuse'>;
   /** Returns the object that answers the query if `server` is the container's gateway, else undefined. */
   gatewayOf?: (client: string, server: string) => Pick<ContainerDns, 'handleDatagram'> | undefined;
   /** Called with each response of a server before the container gets it. */
@@ -83,6 +89,7 @@ export class DatagramProxy {
     this.#servers.clear();
     this.#onlyRefused.clear();
     this.#upstreams.close();
+    this.#options.relay?.close();
   }
 
   /** Answers or forwards a query. */
@@ -96,21 +103,28 @@ export class DatagramProxy {
       return;
     }
     const rules = this.#options.rulesOf(client.address, server);
-    const refusal = handleQuery(query, {
-      client: { port: client.port, protocol: UDP },
-      routes: () => [{ rules }],
-    });
+    const ends: QueryEnds = {
+      client: { address: client.address, port: client.port },
+      server: { address: server, port: this.#options.port },
+      protocol: UDP,
+    };
+    const refusal =
+      this.#options.blockedNames?.refuse(query, ends) ??
+      handleQuery(query, {
+        client: { port: client.port, protocol: UDP },
+        routes: () => (rules === undefined ? [] : [{ rules }]),
+      });
     if (Buffer.isBuffer(refusal)) {
       if (this.#servers.has(server) || this.#mayRefuse(client.address)) reply(refusal);
       return;
     }
     this.#use(server);
+    if (rules === undefined) {
+      this.#options.relay?.send(query, ends, reply);
+      return;
+    }
     const pass = (response: Buffer): void => {
-      this.#options.onResponse?.(response, {
-        client: { address: client.address, port: client.port },
-        server: { address: server, port: this.#options.port },
-        protocol: UDP,
-      });
+      this.#options.onResponse?.(response, ends);
       reply(response);
     };
     this.#upstreams.send(query, { client: client.address, server, rules, reply: pass });

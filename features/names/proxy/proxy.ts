@@ -9,6 +9,7 @@
 import { type AddressInfo, connect as connectHere, createServer, type Server, type Socket } from 'node:net';
 import { TCP } from '../../../base/core/index.ts';
 import { resetIfAborted } from '../../../base/kernel/index.ts';
+import type { BlockedNames } from '../blocked-names.ts';
 import type { Resolve } from './answer.ts';
 import { serveConnection } from './connection.ts';
 import type { ContainerDns } from './container.ts';
@@ -18,7 +19,7 @@ import { reset } from './stream.ts';
 /**
  * The limits of open connections, and of new ones per period, for each container. Beyond them, the connections of a
  * container without DNS rules go straight to their server. The eBPF programs still redirect those of a container with
- * DNS rules, so that it cannot escape its rules.
+ * DNS rules, so that it cannot escape its rules, and those of all containers while domains are blocked.
  */
 const MAX_OPEN = 64;
 const MAX_NEW = 200;
@@ -33,6 +34,7 @@ export interface Address {
 }
 
 export interface DnsProxyOptions {
+  blockedNames?: Pick<BlockedNames, 'isActive' | 'refuse'>;
   /** Returns the function that resolves names for the container with this address. */
   resolverOf: (client: string) => Resolve;
   /** Returns the DNS rules of a container for a server; undefined if it has none. */
@@ -111,7 +113,10 @@ export class DnsProxy {
   #serve(socket: Socket, address: string, { host, port }: Address): void {
     resetIfAborted(socket);
     const ends = { client: { address, port: socket.remotePort ?? 0 }, server: { address: host, port } };
+    const { blockedNames } = this.#options;
     serveConnection({
+      refuseBlocked: (query) => blockedNames?.refuse(query, { ...ends, protocol: TCP }),
+      isFiltered: blockedNames?.isActive === true,
       onResponse: (response) => this.#options.onResponse?.(response, { ...ends, protocol: TCP }),
       client: socket,
       resolve: this.#options.resolverOf(address),

@@ -32,6 +32,8 @@ export interface QueryClient<Route> {
   resolve?: Resolve;
   /** Called with the response for such a name. */
   onResponse?: ((response: Buffer) => void) | undefined;
+  /** Returns the refusal of a query whose name is on a block list, else undefined. */
+  refuseBlocked?: ((query: Buffer) => Buffer | undefined) | undefined;
   /** Returns the servers that the container may query, each with its rules. */
   routes: () => readonly Route[];
 }
@@ -49,6 +51,8 @@ export function handleQuery<Route extends { rules: NameRules }>(
     options.onResponse?.(ownResponse);
     return ownResponse;
   }
+  const blocked = options.refuseBlocked?.(query);
+  if (blocked !== undefined) return blocked;
   const all = options.routes();
   const routes = all.length > 1 ? preferAllowing(all, parseQuestion(query)?.name ?? '') : all;
   return (routes[0] && refuse(query, routes[0].rules, options.client)) ?? routes;

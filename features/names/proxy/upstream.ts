@@ -20,7 +20,7 @@ const IDS = 0x1_0000;
  * The size of the largest answer in a datagram. Larger ones would need fragments, which are lost in many networks (RFC
  * 9715).
  */
-const LARGEST = 1400;
+export const LARGEST = 1400;
 /** Time for a server to answer. Clients repeat their query earlier. */
 export const TIMEOUT_MS = 10_000;
 /** Time until a query without an answer is sent again if another client has the same question. */

@@ -25,6 +25,8 @@ import {
 } from './host-ports.ts';
 import { byStrictness, type Step, withFirewall, withStep } from './steps.ts';
 
+const UNFILTERED_SOURCE = /^(?:cidr:|fqdn:|k8s:|reserved:(?!init))/;
+
 /** A connection whose parties are known by their labels. */
 export interface HostFilterQuery {
   source: readonly string[];
@@ -69,7 +71,8 @@ export function withHostFilters(sources: TraceSources, query: HostFilterQuery, r
     // If the connection came through a published port of this host, port-trace.ts has already checked the source
     // against this host's block lists, with the published port's number.
     ...(relay === sources.config.nodeName ? [] : sourceBlocks(sources, source, dports, isBehind)),
-    ...blockSteps(sources, destination, ['outgoing'], 'its replies are dropped'),
+    ...blockSteps(sources, destination, ['outgoing'], 'packets to it are dropped'),
+    ...domainSteps(sources, query),
   ];
   return blocks.reduce(withStep, withHostFirewall(sources, query, result));
 }
@@ -95,6 +98,23 @@ export function sourceBlocks(
     contacts.length > 0 ? contacts : [{ port: 0, protocol: 0 }],
     'its packets are dropped',
   );
+}
+
+/**
+ * Returns a denying step if a container cannot resolve the destination's name. A destination with an address needs no
+ * lookup, and the queries of hosts and pods are not checked.
+ */
+function domainSteps(
+  { domainLists, config, hosts }: TraceSources,
+  { source, destination }: HostFilterQuery,
+): Step[] {
+  const name = /^fqdn:([^,]+?)\.?$/.exec(destination.join())?.[1]?.toLowerCase();
+  if (name === undefined || source.some((label) => UNFILTERED_SOURCE.test(label))) return [];
+  const found = domainLists.blocker(name);
+  if (found === undefined) return [];
+  const where = hosts === undefined ? '' : ` of ${config.nodeName}`;
+  const reason = `${name} is on the block list ${found.list} (${found.entry})${where}: it does not resolve whatever the rules say`;
+  return [{ verdict: 'denied', reason }];
 }
 
 function blockSteps(

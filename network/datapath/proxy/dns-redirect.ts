@@ -13,7 +13,7 @@ import { createSocket } from 'node:dgram';
 import type { SocketOptions } from 'node:dgram';
 import { isIPv6, Socket } from 'node:net';
 import { ipFamily, UDP } from '../../../base/core/index.ts';
-import type { DatapathObject } from '../../../bpf/index.ts';
+import { ConfigFlag, type DatapathObject } from '../../../bpf/index.ts';
 import {
   closedFirst,
   createNetworkNamespace,
@@ -27,6 +27,7 @@ import {
   openUdpServers,
   startConnecting,
 } from '../../../base/kernel/index.ts';
+import { configureFlag } from '../config.ts';
 import { takeUnanswered, type UnansweredQuery } from './unanswered.ts';
 import { families, findLinkFault, setUpInside } from './namespace.ts';
 
@@ -57,6 +58,13 @@ const NO_PROXY = { ifindex: 0, netns: 0, mac: MAC.inside };
  */
 const withoutLookup: SocketOptions['lookup'] = (address, _options, found) =>
   found(null, address, isIPv6(address) ? 6 : 4);
+
+/** Returns the socket for a descriptor that is bound to `address`. */
+function wrapDatagrams(fd: number, address: string): Datagrams {
+  return ipFamily(address) === 4
+    ? new DatagramSocket(fd)
+    : createSocket({ type: 'udp6', lookup: withoutLookup }).bind({ fd });
+}
 
 export class DnsRedirect {
   readonly #object: DatapathObject;
@@ -115,11 +123,7 @@ export class DnsRedirect {
   /** Opens the sockets that receive UDP queries to one server, and send the answers from its address. */
   openDatagramsOf(server: string): Datagrams[] {
     const fds = inNetworkNamespace(this.#path, () => openUdpServers(server, DNS_PORT, SOCKETS_PER_SERVER));
-    const open = (fd: number): Datagrams =>
-      ipFamily(server) === 4
-        ? new DatagramSocket(fd)
-        : createSocket({ type: 'udp6', lookup: withoutLookup }).bind({ fd });
-    return fds.map((fd) => open(fd).on('error', () => {}));
+    return fds.map((fd) => wrapDatagrams(fd, server).on('error', () => {}));
   }
 
   /** Removes and returns the queries that the previous agent has not answered. */
@@ -153,6 +157,28 @@ export class DnsRedirect {
     return socket.once('close', () => {
       if (!this.#isClosed) direct.delete(key);
     });
+  }
+
+  /**
+   * Opens a UDP socket in a container whose queries are not redirected, as `connect` does for TCP. Call `release` when
+   * it is closed. Throws KernelError.
+   */
+  openDirect(sandbox: string, address: string): { socket: Datagrams; release: () => void } {
+    const { direct } = this.#object.maps;
+    const { fd, port } = inNetworkNamespace(sandbox, () => openBound(address, 'UDP'));
+    const key = { address, port, protocol: UDP };
+    try {
+      direct.set(key, 0);
+    } catch (error) {
+      closeSync(fd);
+      throw error;
+    }
+    return { socket: wrapDatagrams(fd, address), release: () => void (this.#isClosed || direct.delete(key)) };
+  }
+
+  /** Starts or stops to redirect the queries of containers without DNS rules too, for block lists. */
+  setFiltering(isOn: boolean): void {
+    configureFlag(this.#object.maps.config, ConfigFlag.CONFIG_DNS_FILTER, isOn);
   }
 
   /** Redirects new connections of an address, which is the default, or lets them reach their server directly. */

@@ -1,0 +1,135 @@
+import assert from 'node:assert/strict';
+import { appendFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { AllLists } from './all-lists.ts';
+import { DomainLists } from './domains/domain-lists.ts';
+import { scratchFolder, startHost } from './host.test-support.ts';
+import type { ListSource } from './parse/list.ts';
+
+const INVALID = { code: 'BLOCK_LIST_INVALID' };
+
+async function open(
+  context: TestContext,
+  folder = scratchFolder(context),
+): Promise<{ all: AllLists; domains: DomainLists; folder: string }> {
+  const domains = await DomainLists.open(folder);
+  return { all: new AllLists((await startHost(context)).lists, domains), domains, folder };
+}
+
+const file = (text: string, encoding?: BufferEncoding): ListSource => ({
+  name: 'f',
+  chunks: [Buffer.from(text, encoding)],
+});
+const blocked = (all: AllLists, names: string): string =>
+  names
+    .split(' ')
+    .filter((name) => all.check(name).blocked)
+    .join(' ');
+
+test('an added domain blocks its subdomains until it is deleted, beside addresses', async (context) => {
+  const { all } = await open(context);
+  const change = await all.add('a', ['Ads.Test.', 'bücher.test', '20.0.0.1', 'ads.test']);
+  assert.deepEqual(change, { list: 'a', entries: 3, added: 3, removed: 0, domains: 2, warnings: [] });
+  assert.equal(
+    blocked(all, 'ads.test x.y.ads.test bads.test xn--bcher-kva.test'),
+    'ads.test x.y.ads.test xn--bcher-kva.test',
+  );
+  assert.match(
+    (await all.delete('a', ['y.ads.test'])).warnings.join(),
+    /still blocked by ads.test of list a/,
+  );
+  assert.equal((await all.delete('a', ['ads.test'])).removed, 1);
+  assert.deepEqual(all.lists(), [{ name: 'a', entries: 2, addresses: 1, prefixes: 0, domains: 1 }]);
+  assert.equal((await all.delete('a', 'all')).removed, 2);
+});
+
+test('a hosts file blocks exactly its names, in each encoding', async (context) => {
+  const { all } = await open(context);
+  const text =
+    '\uFEFF# x\r\n127.0.0.1 localhost\r\n0.0.0.0 0.0.0.0\r\n20.0.0.1 nas.test\r\n0.0.0.0\ta.test b.test # c.test\r\n:: a.test\r\nd.test';
+  for (const encoding of ['utf8', 'utf16le'] as const) {
+    const { entries, skipped } = await all.import('a', file(text, encoding));
+    assert.deepEqual([entries, skipped], [3, 3]);
+    assert.equal(
+      blocked(all, 'a.test x.a.test b.test c.test d.test x.d.test nas.test 20.0.0.1'),
+      'a.test b.test d.test',
+    );
+  }
+  assert.equal((await all.delete('a', ['a.test', '|b.test^'])).removed, 2);
+});
+
+test('rules of AdGuard that say more than a domain are counted, and block nothing', async (context) => {
+  const { all, domains } = await open(context);
+  const unusable =
+    'b.test##.ad ||b.test^$third-party ||b.test/ads ||b.test ||b*.test^ /b.test/ ||20.0.0.1^ word';
+  const text = `[Adblock]\n! x\n||a.test^$important\n@@||ok.a.test^|\n||zip^\n${unusable.replaceAll(' ', '\n')}`;
+  const { skipped, warnings } = await all.import('a', file(text));
+  assert.equal(skipped, 8);
+  assert.ok(warnings.includes('f: skipped 3 (patterns and URLs), first in line 8: ||b.test/ads'));
+  assert.equal(blocked(all, 'x.a.test x.ok.a.test b.test a.zip'), 'x.a.test a.zip');
+  assert.equal(domains.blocker('zip'), undefined);
+});
+
+test("a list's exception does not lift a manual domain, but an exemption does", async (context) => {
+  const { all } = await open(context);
+  await all.import('a', file('@@||a.test^'));
+  assert.match((await all.add('b', ['a.test'])).warnings.join(), /list a has the exception @@a.test/);
+  await all.add('manual', ['a.test']);
+  assert.deepEqual(await all.exempt('add', ['ok.a.test']), ['ok.a.test']);
+  assert.equal(blocked(all, 'a.test x.ok.a.test'), 'a.test');
+});
+
+test('a refused change leaves domains and addresses as they are', async (context) => {
+  const { all } = await open(context);
+  await all.add('a', ['a.test']);
+  await all.add('ssh', ['20.0.0.2'], { ports: '22' });
+  const before = all.lists();
+  for (const wrong of ['com', '20.0.0.xx', '20.0.0.256', 'https://b.test/', 'b..test'])
+    await assert.rejects(all.add('a', ['b.test', '20.0.0.1', wrong]), INVALID);
+  for (const list of ['../a', 'crowdsec', '_exempt', 'ssh'])
+    await assert.rejects(all.add(list, ['b.test']), INVALID);
+  for (const text of ['', '! x\n/a/', '<html>\nb.test', '20.0.0.1 nas.test\n0.0.0.0 b.test'])
+    await assert.rejects(all.import('a', file(text)), INVALID);
+  for (const options of [{ set: true }, { inbound: true }, { ports: '22' }, { rollbackSeconds: 60 }]) {
+    await assert.rejects(all.add('b', ['b.test'], options), INVALID);
+    await assert.rejects(all.import('b', file('b.test'), options), INVALID);
+    await assert.rejects(all.import('a', file('20.0.0.1'), options), INVALID);
+  }
+  assert.deepEqual(all.lists(), before);
+});
+
+test('a domain expires at the later of its times', async (context) => {
+  const { all, domains } = await open(context);
+  await all.add('a', ['a.test']);
+  await all.add('a', ['a.test', 'b.test'], { seconds: 60 });
+  const later = Date.now() + 62_000;
+  context.mock.method(Date, 'now', () => later);
+  assert.equal(blocked(all, 'a.test b.test'), 'a.test');
+  assert.equal(await domains.removeExpired(), undefined);
+  assert.deepEqual(all.entries('a'), [{ list: 'a', entry: 'a.test' }]);
+});
+
+test('domains outlast a restart, and a damaged file is a failure until the next import', async (context) => {
+  const { all, folder } = await open(context);
+  const names = Array.from({ length: 5000 }, (_, at) => `n${at}.test`).join(' ');
+  await all.import('a', file(names.replaceAll(' ', '\n')));
+  assert.equal(blocked((await open(context, folder)).all, names), names);
+  appendFileSync(join(folder, 'a.domains'), 'x');
+  const { all: damaged } = await open(context, folder);
+  assert.equal(damaged.status()?.state, 'failure');
+  await assert.rejects(damaged.add('a', ['b.test']), INVALID);
+  await damaged.import('a', file('b.test'));
+  assert.deepEqual(damaged.status(), { state: 'ok', message: '1 domain in 1 list' });
+});
+
+test('domains that cannot be saved apply with a warning, and are saved later', async (context) => {
+  const { all, domains, folder } = await open(context, join(scratchFolder(context), 'block'));
+  writeFileSync(folder, '');
+  assert.match((await all.add('a', ['a.test'])).warnings.join(), /in force, but not saved/);
+  for (const lost of [folder, join(folder, 'a.domains')]) {
+    rmSync(lost);
+    await domains.saveAgain();
+    assert.ok((await DomainLists.open(folder)).blocker('a.test'));
+  }
+});

@@ -1,0 +1,109 @@
+/**
+ * Finds the domains in the lines of a file for `weir block import`: a hosts file, plain domains, or AdGuard's rules.
+ * The first line that is no comment decides whether the file has domains or addresses. Published lists of domains
+ * nearly always have rules that only a browser can apply, so these are counted instead of refusing the file.
+ */
+import { isIP } from 'node:net';
+import { invalidList } from '../parse/entry.ts';
+import { type DomainEntry, EXACT, tryDomainEntry, tryName } from './entry.ts';
+
+const MAX_LINE = 1 << 20;
+const SHOWN = 50;
+const COMMENT = /^(?:[#;]|\/\/|$)/;
+const ADBLOCK_COMMENT = /^(?:!|\[adblock)/i;
+/** Matches the start of a rule that no list of addresses has. */
+const RULE_START = /^(?:\|\|?[\w*]|@@|\/.+\/$|localhost$)/;
+/** Matches the addresses with which a hosts file blocks a name. */
+const SINK = /^(?:0\.0\.0\.0|127\.0\.[01]\.1|::[01]?|0)\s+/;
+/** Matches the names that every hosts file has for the machine itself. */
+const OWN_NAME = /^(?:localhost(?:\.localdomain)?|local|broadcasthost|ip6-\w+|0\.0\.0\.0)$/i;
+
+function skipReason(text: string): string {
+  const [first = '', second] = text.split(/\s+/, 2);
+  if (OWN_NAME.test(second ?? first)) return 'names of the machine itself';
+  if (isIP(first.replaceAll(/[|^]|\/\d+$/g, '')) !== 0)
+    return second === undefined ? 'addresses, which need a file of their own' : 'names with a real address';
+  if (/#[@?$%]*#/.test(text)) return 'rules for parts of a page';
+  if (/^(?:@@)?\/.*\/$/.test(text)) return 'regular expressions';
+  if (text.includes('$')) return 'rules with modifiers';
+  return /[*/|^]/.test(text) ? 'patterns and URLs' : 'not a domain';
+}
+
+/** Removes a comment at the end. Its `#` follows a space, because `example.com##.ad` must not block example.com. */
+function withoutComment(line: string): string {
+  const at = line.search(/\s#/);
+  return at < 0 ? line : line.slice(0, at).trimEnd();
+}
+
+/** Returns the words after the address in a blocking line of a hosts file; undefined for other lines. */
+function hostsNames(line: string): string[] | undefined {
+  const sink = SINK.exec(line)?.[0];
+  return sink === undefined ? undefined : line.slice(sink.length).split('#', 1)[0]!.trimEnd().split(/\s+/);
+}
+
+/** Reads the lines of one file, in order. */
+export class DomainReader {
+  /** The number of entries so far, with duplicates. */
+  size = 0;
+  skipped = 0;
+  readonly #add: (entry: DomainEntry) => void;
+  readonly #skips = new Map<string, { count: number; first: string }>();
+  #hasDomains: boolean | undefined;
+
+  constructor(add: (entry: DomainEntry) => void) {
+    this.#add = add;
+  }
+
+  /** Returns false if the line is left to the parser of addresses. Throws UserError BLOCK_LIST_INVALID. */
+  take(untrimmed: string, number: number): boolean {
+    const line = untrimmed.trim();
+    if (COMMENT.test(line)) return this.#hasDomains === true;
+    const names = hostsNames(line);
+    if (this.#hasDomains !== true && !this.#beginsDomains(line, names?.[0])) return false;
+    if (line.length > MAX_LINE)
+      throw invalidList(`the line has more than ${MAX_LINE} characters`, 'write one entry in a line');
+    if (!ADBLOCK_COMMENT.test(line))
+      for (const text of names ?? [withoutComment(line)]) this.#read(text, number);
+    return true;
+  }
+
+  /** Returns a line for each kind of item that was skipped. */
+  warnings(file: string): string[] {
+    return Array.from(
+      this.#skips,
+      ([reason, { count, first }]) => `${file}: skipped ${count} (${reason}), first in ${first}`,
+    );
+  }
+
+  /**
+   * Decides on the kind of the file at its first entry. It refuses a blocked name after addresses: in a hosts file,
+   * those are the user's own machines, which must not be blocked.
+   */
+  #beginsDomains(line: string, hostsName: string | undefined): boolean {
+    const name = hostsName === undefined ? undefined : tryName(hostsName);
+    if (this.#hasDomains === false && name?.includes('.') === true)
+      throw invalidList(
+        'a line of a hosts file follows addresses',
+        'put addresses and domains into separate files',
+      );
+    return (this.#hasDomains ??=
+      name !== undefined ||
+      ADBLOCK_COMMENT.test(line) ||
+      RULE_START.test(line) ||
+      tryDomainEntry(withoutComment(line)) !== undefined);
+  }
+
+  #read(text: string, number: number): void {
+    const entry = OWN_NAME.test(text) ? undefined : tryDomainEntry(text, EXACT);
+    if (entry !== undefined) {
+      this.size++;
+      this.#add(entry);
+      return;
+    }
+    const reason = skipReason(text.slice(0, 1024));
+    const skip = this.#skips.get(reason) ?? { count: 0, first: `line ${number}: ${text.slice(0, SHOWN)}` };
+    skip.count++;
+    this.skipped++;
+    this.#skips.set(reason, skip);
+  }
+}

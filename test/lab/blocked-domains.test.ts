@@ -1,0 +1,147 @@
+/** Blocked domains on each way that a query can take, and datagrams to a blocked address. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
+import { callApi } from './api.ts';
+import { IMAGE, start } from './containers.ts';
+import { debianProgram, MOUNT } from './debian-program.ts';
+import { passesOrDrops } from './denials.ts';
+import { DRIVERS } from './driver.ts';
+import type { LabHost } from './host.ts';
+import { Lan } from './lan.ts';
+import type { LabNamespace } from './namespace.ts';
+import { plugIn, scene } from './scene.ts';
+
+const DNS_SERVER = fileURLToPath(new URL('./dns-server.js', import.meta.url));
+const [HOST, SERVER, TARGET, DOCKER] = ['192.168.86.1', '192.168.86.2', '192.168.86.3', '127.0.0.11'];
+const [BLOCKED, ALLOWED] = ['cdn.ads.example', 'ok.ads.example'];
+const network = 'blocking';
+const RECEIVER = `require('node:dgram').createSocket('udp4')
+  .on('message', (text) => console.log(String(text))).bind(9000, () => console.log('ready'))`;
+
+let segment: Lan | undefined;
+let outside: LabNamespace;
+const { test } = scene('l7', async (host) => {
+  segment = await Lan.start('blocking-lan');
+  outside = await segment.neighbour('blocking-out', `${SERVER}/24`, `${TARGET}/24`);
+  const names = [BLOCKED, ALLOWED].map((name) => `${name}=${TARGET}`);
+  await once(outside.background([process.execPath, DNS_SERVER, ...names]).stdout!, 'data');
+  await plugIn(host, { segment, address: `${HOST}/24`, gateway: SERVER });
+  await host.setResolvConf(`nameserver ${SERVER}\n`);
+  await host.docker('network', 'create', ...DRIVERS, network);
+  await start(host, 'free', { network, flags: [...MOUNT, '--network-alias', 'own.ads.example'] });
+  await start(host, 'ruled', { network, flags: MOUNT, labels: ['weir.egress=*.ads.example:80'] });
+});
+after(async () => {
+  await segment?.[Symbol.asyncDispose]();
+});
+
+/** Returns the distinct results for a name from Docker's server and the real one, over UDP and TCP. */
+async function results(host: LabHost, from: string, name: string): Promise<string> {
+  const queries = [DOCKER, SERVER].flatMap((server) =>
+    ['+notcp', '+tcp'].map((way) => [name, `@${server}`, way]),
+  );
+  const { stdout } = await host.attemptIn(from, ...debianProgram('dig', ...queries.flat()));
+  const codes = Array.from(stdout.matchAll(/status: (\w+)/g), ([, code]) => code);
+  assert.equal(codes.length, queries.length, stdout);
+  return [...new Set(codes)].join();
+}
+
+function trace(host: LabHost, destination: api.TraceParty): Promise<{ verdict: string; reason: string }> {
+  const dports = [{ port: 9000, protocol: 'UDP' }];
+  return callApi(host, '/v1/policy/trace', { source: { endpoint: 'free' }, destination, dports });
+}
+
+test('an imported domain does not resolve, with or without rules, and its exception does', async (host) => {
+  const file = join(host.machine.folder, 'ads.txt');
+  writeFileSync(file, `||ads.example^\n@@||${ALLOWED}^\n/banner/\n`);
+  const { stdout, stderr } = await host.attemptWeir('block', 'import', file, '--list', 'ads');
+  assert.match(stdout, /2 entries \(2 added, 0 removed, 1 skipped\)/);
+  assert.match(stderr, /regular expressions.*DNS over\sHTTPS.*agent is stopped/s);
+  for (const from of ['free', 'ruled']) {
+    assert.equal(await results(host, from, BLOCKED.toUpperCase()), 'NXDOMAIN', from);
+    assert.equal(await results(host, from, ALLOWED), 'NOERROR', from);
+  }
+  assert.match((await host.attemptIn('free', 'nslookup', '-type=a', 'own.ads.example')).stdout, /^Name:/m);
+});
+
+test('flows and the trace name the list of a blocked domain', async (host) => {
+  const { verdict, reason } = await trace(host, { labels: [`fqdn:${BLOCKED}`] });
+  assert.match(`${verdict}: ${reason}`, /^denied: .* block list ads \(ads\.example\)/);
+  await eventually(async () =>
+    assert.match(await host.weir('observe', '--last', '100'), /free.*block list ads/),
+  );
+});
+
+test('a blocked domain holds for the first query of a new container', async (host) => {
+  const { stdout } = await host.attemptDocker(
+    'run',
+    '--rm',
+    '--network',
+    network,
+    IMAGE,
+    'nslookup',
+    '-type=a',
+    BLOCKED,
+  );
+  assert.match(stdout, /NXDOMAIN/);
+});
+
+test('the check against block lists opens no DNS server that the rules deny', async (host) => {
+  await start(host, 'closed', { network, labels: ['weir.egress=none'] });
+  const isAnswered = async (): Promise<boolean> =>
+    (await host.attemptIn('closed', 'nslookup', '-type=a', '-timeout=1', ALLOWED, SERVER)).stdout.includes(
+      TARGET,
+    );
+  assert.equal(await passesOrDrops('UDP', SERVER, isAnswered), 'dropped');
+});
+
+test.long('a container without rules resolves without the agent, and lists return with it', async (host) => {
+  await host.killAgent();
+  assert.equal(await results(host, 'free', BLOCKED), 'NOERROR');
+  await host.agent();
+  for (const from of ['free', 'ruled']) assert.equal(await results(host, from, BLOCKED), 'NXDOMAIN');
+});
+
+test.long('blocked domains hold for a DNS server in a container, over IPv6', async (host) => {
+  const address = 'fd00:86::53';
+  await host.docker('network', 'create', ...DRIVERS, '--ipv6', '--subnet', 'fd00:86::/64', 'six');
+  const flags = ['--pid-file=', '--user=root', '--conf-file=/dev/null', '--no-resolv'];
+  const command = debianProgram('dnsmasq', '-k', ...flags, `--address=/example/${TARGET}`);
+  await start(host, 'resolver', { network: 'six', flags: ['--ip6', address, ...MOUNT], command });
+  await start(host, 'client', { network: 'six', flags: MOUNT });
+  for (const way of ['+notcp', '+tcp']) {
+    const dig = async (name: string): Promise<string> =>
+      (await host.attemptIn('client', ...debianProgram('dig', `@${address}`, way, name))).stdout;
+    await eventually(async () => assert.match(await dig(ALLOWED), /NOERROR/));
+    assert.match(await dig(BLOCKED), /NXDOMAIN/);
+  }
+});
+
+test('a domain resolves again when its list is deleted', async (host) => {
+  await callApi(host, '/v1/block/lists/ads', undefined, 'DELETE');
+  for (const from of ['free', 'ruled']) assert.equal(await results(host, from, BLOCKED), 'NOERROR');
+});
+
+test('datagrams to a blocked address do not arrive, as the trace says', async (host) => {
+  const output = outside.background([process.execPath, '-e', RECEIVER]).stdout!;
+  await once(output, 'data');
+  let received = '';
+  output.on('data', (text: Buffer) => (received += text.toString()));
+  const pid = await host.docker('inspect', '--format', '{{.State.Pid}}', 'free');
+  const send = (text: string): Promise<string> =>
+    host.run(['nsenter', '-t', pid, '-n', 'bash', '-c', `printf ${text} >/dev/udp/${TARGET}/9000`]);
+  await send('before');
+  await eventually(() => assert.equal(received, 'before\n'));
+  await callApi(host, '/v1/block/lists/manual', { add: [TARGET] }, 'PATCH');
+  assert.equal((await trace(host, { address: TARGET })).verdict, 'denied');
+  await send('blocked');
+  await callApi(host, '/v1/block/lists/manual', undefined, 'DELETE');
+  await send('after');
+  await eventually(() => assert.equal(received, 'before\nafter\n'));
+});
