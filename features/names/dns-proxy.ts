@@ -89,10 +89,12 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
   return {
     dnsRules: rules,
     gateways,
-    serve: () => {
-      // The first repair opens the sockets, and later ones open them again after a fault.
+    serve: async () => {
+      // Blocked domains must be in force when the agent is ready. After a failure, the repair tries again and reports it.
+      const isOpen = blockedNames.isActive && (await Promise.allSettled([run()]))[0].status === 'fulfilled';
+      // Otherwise the first repair opens the sockets, and later ones open them again after a fault.
       repair = datapath.repairs.add({ name: TASK, faults: () => redirect?.faults() ?? [], repair: run });
-      repair.request();
+      if (!isOpen) repair.request();
     },
     close: async () => {
       await repair?.stop();

@@ -308,6 +308,7 @@ export function openDockerDns(
         // Policy depends on this task, so the status is a failure if it keeps failing.
         isVital: true,
       });
+      if (options.blockedNames.isActive) prepare();
     },
     close: async () => {
       await task?.stop();
