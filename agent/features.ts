@@ -32,6 +32,7 @@ import { meshFeature } from '../features/mesh/feature.ts';
 import { notifyFeature } from '../features/notify/feature.ts';
 import { namesFeature } from '../features/names/feature.ts';
 import { psFeature } from '../features/ps/feature.ts';
+import { protectFeature } from '../features/protect/feature.ts';
 import { sandboxFeature } from '../features/sandbox/feature.ts';
 import { secretsFeature } from '../features/secrets/feature.ts';
 import { multiHostFeature } from '../features/multi-host/feature.ts';
@@ -68,6 +69,7 @@ export const FEATURES: readonly Feature<AgentConfig>[] = [
   adoptFeature,
   suggestFeature,
   sandboxFeature,
+  protectFeature,
 ];
 
 /** The interval at which `driftSubsystem` runs the comparisons. */

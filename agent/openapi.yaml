@@ -1272,6 +1272,76 @@ paths:
             application/json:
               schema: { type: array, items: { type: string } }
         default: { $ref: '#/components/responses/Error' }
+  /v1/protection:
+    get:
+      operationId: getProtection
+      summary: List the protected projects and containers with their rules
+      parameters:
+        - {
+            name: name,
+            in: query,
+            description: 'Default: all',
+            schema: { type: array, items: { type: string } },
+          }
+      responses:
+        '200':
+          description: Their states and rules
+          content: { application/json: { schema: { $ref: '#/components/schemas/Protection' } } }
+        default: { $ref: '#/components/responses/Error' }
+    post:
+      operationId: changeProtection
+      summary: Start learning, enforce what was learned, or end the protection
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/ProtectionRequest' } } }
+      responses:
+        '200':
+          description: What has changed, or would change
+          content: { application/json: { schema: { $ref: '#/components/schemas/ProtectionChange' } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/protection/export:
+    get:
+      operationId: exportProtection
+      summary: Get the rules of weir protect as labels and as a policy
+      parameters:
+        - {
+            name: name,
+            in: query,
+            description: 'Default: all',
+            schema: { type: array, items: { type: string } },
+          }
+      responses:
+        '200':
+          description: Both forms
+          content: { application/json: { schema: { $ref: '#/components/schemas/ProtectionExport' } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/review:
+    get:
+      operationId: getReview
+      summary: List the new and denied connections of all hosts that wait for a decision
+      parameters:
+        - {
+            name: outside,
+            in: query,
+            description: List the denied clients of the internet by port,
+            schema: { type: boolean },
+          }
+      responses:
+        '200':
+          description: The open entries, denials first
+          content: { application/json: { schema: { $ref: '#/components/schemas/Review' } } }
+        default: { $ref: '#/components/responses/Error' }
+    post:
+      operationId: decideReview
+      summary: Allow or deny entries, or undo such a decision
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/ReviewDecision' } } }
+      responses:
+        '200':
+          description: What has changed
+          content: { application/json: { schema: { $ref: '#/components/schemas/ProtectionChange' } } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/allows:
     get:
       operationId: listAllows
@@ -3679,6 +3749,148 @@ components:
         direction: { type: string, enum: [ingress, egress, unknown] }
         packets: { type: integer }
         bytes: { type: integer }
+    ProtectedScope:
+      type: object
+      additionalProperties: false
+      required: [name, state, since]
+      properties:
+        name: { type: string, description: 'A project, PROJECT/SERVICE, a container, or * for all others' }
+        state: { type: string, enum: [learning, enforced, 'off'] }
+        since: { type: string, description: 'RFC 3339 in UTC' }
+        until: { type: string, description: 'When learning ends by itself' }
+        watchedSeconds:
+          { type: integer, description: 'In a change that enforces it, the time that its rules come from' }
+    ProtectedRule:
+      type: object
+      additionalProperties: false
+      required: [subject, direction, action, entry]
+      properties:
+        subject: { type: string, description: 'PROJECT/SERVICE, or a container' }
+        direction: { type: string, enum: [ingress, egress] }
+        action:
+          {
+            type: string,
+            enum: [allow, extend, deny, ignore],
+            description: 'extend: allows beside a label or an imported rule; ignore: only hides an entry of the review',
+          }
+        entry:
+          { type: string, description: 'As in weir.egress; also with the peer internet, or /icmp for ping' }
+        decision: { type: string, description: 'The ID in the review' }
+        until: { type: string, description: 'RFC 3339 in UTC' }
+    Protection:
+      type: object
+      additionalProperties: false
+      required: [scopes, rules]
+      properties:
+        scopes: { type: array, items: { $ref: '#/components/schemas/ProtectedScope' } }
+        rules: { type: array, items: { $ref: '#/components/schemas/ProtectedRule' } }
+    ProtectionRequest:
+      type: object
+      additionalProperties: false
+      required: [action]
+      properties:
+        action: { type: string, enum: [learn, enforce, 'off', remove] }
+        names:
+          { type: array, items: { type: string }, description: 'Projects, PROJECT/SERVICE, or containers' }
+        all: { type: boolean, description: 'In place of names' }
+        seconds:
+          {
+            type: integer,
+            minimum: 1,
+            maximum: 31536000,
+            description: 'With learn: enforce after this time. Without it, what is enforced stays so',
+          }
+        sinceSeconds:
+          {
+            type: integer,
+            minimum: 1,
+            maximum: 31536000,
+            description: 'With enforce: how much history to use. Default: since learning began',
+          }
+        entries:
+          { type: array, items: { type: string }, description: 'With remove: the entries of the rules' }
+        only:
+          {
+            type: array,
+            items: { $ref: '#/components/schemas/ProtectedRule' },
+            description: 'Add no other rules than these, which a dry run has shown',
+          }
+        dryRun: { type: boolean }
+    ProtectionChange:
+      type: object
+      additionalProperties: false
+      required: [revision, scopes, added, removed, notes]
+      properties:
+        revision: { type: integer }
+        scopes:
+          {
+            type: array,
+            items: { $ref: '#/components/schemas/ProtectedScope' },
+            description: 'Those whose state changes',
+          }
+        added: { type: array, items: { $ref: '#/components/schemas/ProtectedRule' } }
+        removed: { type: array, items: { $ref: '#/components/schemas/ProtectedRule' } }
+        notes: { type: array, items: { type: string } }
+        behind: { $ref: '#/components/schemas/HostsBehind' }
+    ProtectionLabels:
+      type: object
+      additionalProperties: false
+      required: [name, isService, labels]
+      properties:
+        name: { type: string, description: 'A service or a container' }
+        project: { type: string }
+        isService: { type: boolean }
+        labels: { type: object, additionalProperties: { type: string } }
+    ProtectionExport:
+      type: object
+      additionalProperties: false
+      required: [containers, notes, rules]
+      properties:
+        containers: { type: array, items: { $ref: '#/components/schemas/ProtectionLabels' } }
+        notes: { type: array, items: { type: string }, description: 'What the labels lack' }
+        rules: { type: array, items: { $ref: '#/components/schemas/Rule' } }
+    ReviewEntry:
+      type: object
+      additionalProperties: false
+      required: [id, kind, client, server, port, firstSeen, lastSeen, count, allows]
+      properties:
+        id: { type: string, description: 'The same for a client, server and port, on all hosts' }
+        kind:
+          { type: string, enum: [new, denied], description: 'new: it has passed while one end is learning' }
+        client: { type: string }
+        server: { type: string }
+        port: { type: string, description: 'Such as 443/tcp, or icmp; empty if the entry stands for many' }
+        firstSeen: { type: string, description: 'RFC 3339 in UTC' }
+        lastSeen: { type: string, description: 'RFC 3339 in UTC' }
+        count: { type: integer, description: 'Connections, or dropped packets and queries' }
+        allows:
+          {
+            type: array,
+            items: { $ref: '#/components/schemas/ProtectedRule' },
+            description: 'What allowing it adds',
+          }
+        note: { type: string, description: 'Why it cannot be allowed, or what else to know' }
+    Review:
+      type: object
+      additionalProperties: false
+      required: [entries, unavailable]
+      properties:
+        entries: { type: array, items: { $ref: '#/components/schemas/ReviewEntry' } }
+        unavailable: { type: array, items: { $ref: '#/components/schemas/UnavailableHost' } }
+    ReviewDecision:
+      type: object
+      additionalProperties: false
+      required: [action, ids]
+      properties:
+        action: { type: string, enum: [allow, deny, undo] }
+        ids: { type: array, items: { type: string }, x-checks: { minItems: 1, maxItems: 2000 } }
+        seconds:
+          {
+            type: integer,
+            minimum: 1,
+            maximum: 31536000,
+            description: 'How long the decision holds. Default: always',
+          }
     AllowRequest:
       type: object
       additionalProperties: false

@@ -27,7 +27,7 @@ const PERIODS = [
 const LONGEST_MS: Record<string, number> = { map: 3_000 };
 export const QUERIES = { map: '/v1/history', suggestion: '/v1/policy/suggestions' };
 
-function serviceOf(number: number): Named {
+export function serviceOf(number: number): Named {
   const [subject, project] = [`service-${number}`, `project-${Math.floor(number / 20)}`];
   const selector = {
     'container:com.docker.compose.service': subject,

@@ -24,6 +24,7 @@ import { floatingFailover } from './floating-failover.ts';
 import { floating } from './floating.ts';
 import { flows } from './flows.ts';
 import { clusterFootprint, footprint } from './footprint.ts';
+import { protect } from './protect.ts';
 import { history } from './history.ts';
 import { hostStack } from './host-stack.ts';
 import { clusterIp } from './kubernetes/cluster-ip.ts';
@@ -70,6 +71,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'round-trip': { run: roundTrip, rounds: 101 },
   'connect-rate': { run: connectRate, rounds: 101 },
   flows: { run: flows, rounds: 5 },
+  protect: { run: protect, rounds: 5 },
   history: { run: history, rounds: 5 },
   // This runs before all benchmarks with services. Those outlast their containers, and make the agent answer lookups.
   'dns-lookups': { run: dnsLookups, rounds: 15 },
@@ -146,6 +148,7 @@ const IPV4_ONLY = new Set([
   'edge-firewall',
   'floating',
   'history',
+  'protect',
 ]);
 
 const ARGUMENTS = {

@@ -10,6 +10,11 @@ export const EXAMPLES: readonly Example[] = [
   ['weir ps', 'show which containers are protected, and who can reach their ports'],
   ['weir adopt', 'move the Compose project of this folder to weir'],
   ['weir adopt --all --dry-run', 'show the plan for all Compose projects of this host'],
+  ['weir protect --all', 'learn which connections the containers need'],
+  ['weir protect --all --enforce', 'allow only these connections'],
+  ['weir protect shop --for 1h', 'let the project shop learn again for an hour'],
+  ['weir review', 'decide on the connections that are new or denied'],
+  ['weir review --allow 3f9c02ab71 --for 1h', 'allow one of them for an hour'],
   ['weir run --allow @npm -- -it node:22 bash', 'start a shell that reaches only the domains that npm needs'],
   [
     "weir run --allow 'api.github.com:443 GET /repos/acme/.*' --secret github -- -it python:3 bash",

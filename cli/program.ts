@@ -27,6 +27,7 @@ import { addNotify } from '../features/notify/cli.ts';
 import { addFqdn } from '../features/names/cli.ts';
 import { addPs } from '../features/ps/cli.ts';
 import { addAllow, addReport, addRun } from '../features/sandbox/cli.ts';
+import { addProtect, addReview } from '../features/protect/cli.ts';
 import { addCa, addSecret } from '../features/secrets/cli.ts';
 import { addCluster, addHealth, addNode } from '../features/multi-host/cli.ts';
 import { addSuggest } from '../features/suggest/cli.ts';
@@ -78,6 +79,8 @@ const GROUPS: Record<string, readonly ((program: Command, context: Context) => v
     addStatus,
     addPs,
     addAdopt,
+    addProtect,
+    addReview,
     addRun,
     addObserve,
     addUi,

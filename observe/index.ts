@@ -14,6 +14,7 @@ export type { DnsEvent, FlowEvent, RequestEvent } from './event.ts';
 export type { FlowFilter } from './monitor/monitor.ts';
 export type { FlowContainer, FlowNames } from './flow.ts';
 export { CLIENTS_PER_RANGE, type HostClient, privateRangeAround } from './host-clients.ts';
+export { assembleFlow, type FlowKind, type Occurrence } from './occurrence.ts';
 export { isGeneratedName } from './generated-names.ts';
 export { Monitor } from './monitor/monitor.ts';
 export { hasPorts, protocolName } from './protocol.ts';

@@ -142,6 +142,8 @@ export {
   sandboxLabels,
 } from './declared/sandbox-labels.ts';
 export { firewallLabel, parseFirewallRule } from './declared/firewall-rule.ts';
+export { isProtectRule, PROTECT_LABEL, withDeniedNames } from './protected-rules.ts';
+export { PING, withListedNames } from './declared/listed-names.ts';
 export { isDeclared } from './declared/origin.ts';
 export { isPortName, sharesTcpPort } from './parse/ports.ts';
 export {
@@ -211,6 +213,7 @@ export { LABEL_METHODS, MAX_DNS_NAMES } from './advice/allowance.ts';
 export {
   checkDenials,
   DENY_KEY,
+  DENY_LABEL,
   denyLabels,
   holdsAtHosts,
   ineffectiveDenials,
@@ -229,7 +232,7 @@ export {
 export { BODY_HEADER } from './requests/http.ts';
 export { nameDenials } from './resolve/decide-name.ts';
 export { PUBLIC_NAMES } from './resolve/dns-name.ts';
-export { finalAddress, isPublicAddress, selectorsAt } from './resolve/public-address.ts';
+export { finalAddress, isPublicAddress, PRIVATE_RANGES, selectorsAt } from './resolve/public-address.ts';
 export type { DeniedName } from './rule.ts';
 export { fieldKey, IN_QUERY, secretBindings } from './secret-use.ts';
 export {

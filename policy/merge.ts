@@ -12,7 +12,7 @@ import type { Rule } from './rule.ts';
  * Returns the rule list after an import. Imported rules replace the current rules of the same policy object (kind,
  * network and name) or with the same labels, at the same position. New rules are appended. A rule without labels that is
  * already in the list is not added again, so importing is idempotent. Even `replaceAll` keeps the rules of
- * `weir firewall set`: they are in no file, so a deployment would otherwise remove them and open the hosts.
+ * `weir firewall set`, `weir protect` and `weir cut`: they are in no file, so a deployment would otherwise remove them.
  */
 export function mergeRules(
   current: readonly Rule[],
@@ -26,7 +26,7 @@ export function mergeRules(
     if (!added.has(key)) merged.push(...rules);
     added.add(key);
   };
-  for (const rule of options.replaceAll ? current.filter(isFirewallRule) : current) {
+  for (const rule of options.replaceAll ? current.filter(isOfCommand) : current) {
     const key = ruleKey(rule);
     const replacement = replacements.get(key);
     if (replacement === undefined) merged.push(rule);
@@ -46,6 +46,10 @@ export function selectRules(rules: readonly Rule[], labels: readonly string[]): 
 export function deleteRules(rules: readonly Rule[], labels: readonly string[]): Rule[] {
   const selected = new Set(labels.length === 0 ? [] : selectRules(rules, labels));
   return rules.filter((rule) => !selected.has(rule));
+}
+
+function isOfCommand(rule: Rule): boolean {
+  return isFirewallRule(rule) || (rule.labels ?? []).some((label) => /^weir:(protect|cut)=/.test(label));
 }
 
 function hasLabels(rule: Rule, wanted: readonly Label[]): boolean {

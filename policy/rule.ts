@@ -144,7 +144,7 @@ export interface PortRule {
   ports: PortSpec[];
   /** The server names (SNI) that a TLS handshake may have, as in `NameSelector.matchPattern`. */
   serverNames?: string[];
-  /** Only in rules of labels: protocols other than TLS pass in spite of `serverNames`. */
+  /** Protocols other than TLS pass in spite of `serverNames`. */
   otherProtocols?: true;
   /** Set only by `inspectionStep`: these ports carry HTTPS, which is intercepted whatever other rules allow. */
   inspect?: Inspection;

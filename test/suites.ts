@@ -178,10 +178,11 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   },
   {
     name: 'scene "l7"',
-    files: 'blocked-domains dns-rules hubble loopback-dns requests-labels secret-access suggest-names',
+    files: 'blocked-domains dns-rules hubble loopback-dns protect requests-labels secret-access suggest-names',
     sharesProcess: 'by default',
     concerns: `${PROXY} features/block features/names features/secrets features/suggest observe/hubble`,
   },
+  { name: 'a protected year', files: 'protect-year', concerns: 'features/protect features/suggest' },
   { name: 'settings of dockerd', files: 'dockerd-settings', concerns: 'driver ipam network/datapath/stack' },
   { name: 'web page', files: 'ui', concerns: 'ui observe/query' },
   { name: 'Compose stacks', files: 'stacks/*', concerns: 'driver ipam network/endpoint' },

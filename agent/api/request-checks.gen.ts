@@ -190,6 +190,29 @@ const AdoptionChange = c.object({
 }, ['projects', 'networks'])),
   rules: WrittenRules,
 }, []);
+const ProtectedRule = c.object({
+  subject: c.text(),
+  direction: c.oneOf('ingress', 'egress'),
+  action: c.oneOf('allow', 'extend', 'deny', 'ignore'),
+  entry: c.text(),
+  decision: c.text(),
+  until: c.text(),
+}, ['subject', 'direction', 'action', 'entry']);
+const ProtectionRequest = c.object({
+  action: c.oneOf('learn', 'enforce', 'off', 'remove'),
+  names: c.orNull(c.list(c.text())),
+  all: c.orNull(c.boolean),
+  seconds: c.integer(1, 31536000),
+  sinceSeconds: c.integer(1, 31536000),
+  entries: c.orNull(c.list(c.text())),
+  only: c.orNull(c.list(ProtectedRule)),
+  dryRun: c.orNull(c.boolean),
+}, ['action']);
+const ReviewDecision = c.object({
+  action: c.oneOf('allow', 'deny', 'undo'),
+  ids: c.list(c.text(), 1, 2000),
+  seconds: c.integer(1, 31536000),
+}, ['action', 'ids']);
 const AllowRequest = c.object({
   rules: c.list(c.text(1, 4096), 1, 200),
   seconds: c.integer(1, 31536000),
@@ -533,6 +556,27 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
       subnet: c.repeated(c.checked(c.text(0))),
       exceptPort: c.repeated(c.decimal(1, 65535)),
     },
+  },
+  getProtection: {
+    query: {
+      name: c.repeated(c.checked(c.text(0))),
+    },
+  },
+  changeProtection: {
+    body: ProtectionRequest,
+  },
+  exportProtection: {
+    query: {
+      name: c.repeated(c.checked(c.text(0))),
+    },
+  },
+  getReview: {
+    query: {
+      outside: c.single(c.flag),
+    },
+  },
+  decideReview: {
+    body: ReviewDecision,
   },
   addAllows: {
     body: AllowRequest,

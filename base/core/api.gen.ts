@@ -1684,6 +1684,104 @@ export interface BpfMetric {
   packets: number;
   bytes: number;
 }
+export interface ProtectedScope {
+  /** A project, PROJECT/SERVICE, a container, or * for all others */
+  name: string;
+  state: 'learning' | 'enforced' | 'off';
+  /** RFC 3339 in UTC */
+  since: string;
+  /** When learning ends by itself */
+  until?: string;
+  /** In a change that enforces it, the time that its rules come from */
+  watchedSeconds?: number;
+}
+export interface ProtectedRule {
+  /** PROJECT/SERVICE, or a container */
+  subject: string;
+  direction: 'ingress' | 'egress';
+  /** extend: allows beside a label or an imported rule; ignore: only hides an entry of the review */
+  action: 'allow' | 'extend' | 'deny' | 'ignore';
+  /** As in weir.egress; also with the peer internet, or /icmp for ping */
+  entry: string;
+  /** The ID in the review */
+  decision?: string;
+  /** RFC 3339 in UTC */
+  until?: string;
+}
+export interface Protection {
+  scopes: ProtectedScope[];
+  rules: ProtectedRule[];
+}
+export interface ProtectionRequest {
+  action: 'learn' | 'enforce' | 'off' | 'remove';
+  /** Projects, PROJECT/SERVICE, or containers */
+  names?: string[];
+  /** In place of names */
+  all?: boolean;
+  /** With learn: enforce after this time. Without it, what is enforced stays so */
+  seconds?: number;
+  /** With enforce: how much history to use. Default: since learning began */
+  sinceSeconds?: number;
+  /** With remove: the entries of the rules */
+  entries?: string[];
+  /** Add no other rules than these, which a dry run has shown */
+  only?: ProtectedRule[];
+  dryRun?: boolean;
+}
+export interface ProtectionChange {
+  revision: number;
+  /** Those whose state changes */
+  scopes: ProtectedScope[];
+  added: ProtectedRule[];
+  removed: ProtectedRule[];
+  notes: string[];
+  behind?: HostsBehind;
+}
+export interface ProtectionLabels {
+  /** A service or a container */
+  name: string;
+  project?: string;
+  isService: boolean;
+  labels: {
+    [k: string]: string;
+  };
+}
+export interface ProtectionExport {
+  containers: ProtectionLabels[];
+  /** What the labels lack */
+  notes: string[];
+  rules: Rule[];
+}
+export interface ReviewEntry {
+  /** The same for a client, server and port, on all hosts */
+  id: string;
+  /** new: it has passed while one end is learning */
+  kind: 'new' | 'denied';
+  client: string;
+  server: string;
+  /** Such as 443/tcp, or icmp; empty if the entry stands for many */
+  port: string;
+  /** RFC 3339 in UTC */
+  firstSeen: string;
+  /** RFC 3339 in UTC */
+  lastSeen: string;
+  /** Connections, or dropped packets and queries */
+  count: number;
+  /** What allowing it adds */
+  allows: ProtectedRule[];
+  /** Why it cannot be allowed, or what else to know */
+  note?: string;
+}
+export interface Review {
+  entries: ReviewEntry[];
+  unavailable: UnavailableHost[];
+}
+export interface ReviewDecision {
+  action: 'allow' | 'deny' | 'undo';
+  ids: string[];
+  /** How long the decision holds. Default: always */
+  seconds?: number;
+}
 export interface AllowRequest {
   /** Items of weir.egress */
   rules: string[];
@@ -2473,6 +2571,36 @@ export interface Operations {
     query: { bridge: string; subnet?: string[]; exceptPort?: number[] };
     body: undefined;
     result: string[];
+  };
+  getProtection: {
+    id: undefined;
+    query: { name?: string[] };
+    body: undefined;
+    result: Protection;
+  };
+  changeProtection: {
+    id: undefined;
+    query: Record<string, never>;
+    body: ProtectionRequest;
+    result: ProtectionChange;
+  };
+  exportProtection: {
+    id: undefined;
+    query: { name?: string[] };
+    body: undefined;
+    result: ProtectionExport;
+  };
+  getReview: {
+    id: undefined;
+    query: { outside?: boolean };
+    body: undefined;
+    result: Review;
+  };
+  decideReview: {
+    id: undefined;
+    query: Record<string, never>;
+    body: ReviewDecision;
+    result: ProtectionChange;
   };
   listAllows: {
     id: undefined;

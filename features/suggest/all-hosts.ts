@@ -18,6 +18,7 @@ import {
 } from '../../base/core/index.ts';
 import { PEER_CHANNEL_PORT } from '../../cluster/index.ts';
 import { findNetwork } from '../../network/service/index.ts';
+import type { Lookup } from './looked-up.ts';
 import { type ObservationQuery, type Observations, collectObservations } from './observations.ts';
 import type { SuggestSources } from './sources.ts';
 import { suggestionsFor } from './suggestions.ts';
@@ -40,22 +41,37 @@ export async function collectSuggestions(
   query: SuggestionQuery,
 ): Promise<api.PolicySuggestion[]> {
   const network = query.network === undefined ? undefined : findNetwork(sources.networks, query.network).name;
+  const { seen, ...scope } = await collectSeen(sources, query.seconds);
+  return inTurns(suggestionsFor(seen, { ...scope, network, project: query.project }));
+}
+
+/** What has worked on all hosts in some time. */
+export interface Seen {
+  seen: SeenConnection[];
+  running: Named[];
+  lookups: Lookup[];
+  hasEarlierRelease: boolean;
+  /** For how many seconds the records of all hosts go back. */
+  coveredSeconds: number;
+}
+
+/** Returns the connections of the last seconds that both ends have allowed. Rejects as `collectSuggestions`. */
+export async function collectSeen(sources: SuggestSources, seconds: number): Promise<Seen> {
   // Collect all networks: a server on another network is needed to confirm its clients' connections.
-  const all = await ofAllHosts(sources, { network: undefined, seconds: query.seconds });
+  const all = await ofAllHosts(sources, { network: undefined, seconds });
   const seen = await inTurns(
     confirmed(
       all.flatMap((each) => each.seen),
       all.flatMap(({ checked = [] }) => checked),
     ),
   );
-  const scope = {
-    network,
-    project: query.project,
+  return {
+    seen,
     running: all.flatMap(({ running }) => running),
     lookups: all.flatMap(({ lookups = [] }) => lookups),
     hasEarlierRelease: all.some(({ coverage }) => coverage === undefined),
+    coveredSeconds: Math.min(...all.map(({ coverage }) => coverage?.seconds ?? 0)),
   };
-  return inTurns(suggestionsFor(seen, scope));
 }
 
 /** Returns for how long the observations of each host are complete. Rejects as `collectSuggestions`. */

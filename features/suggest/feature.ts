@@ -16,7 +16,7 @@ import { decideHost, parseFirewallRule } from '../../policy/index.ts';
 import { hostFirewallSubsystem, hostFlowsSubsystem } from '../firewall/feature.ts';
 import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
 import { multiHostSubsystem } from '../multi-host/feature.ts';
-import { collectObservedTimes, collectSuggestions } from './all-hosts.ts';
+import { collectObservedTimes, collectSeen, collectSuggestions } from './all-hosts.ts';
 import { endNameSources, namesNow } from './end-names.ts';
 import { endsOfQuery, endsOfRequest, nameEnds } from './ends.ts';
 import { hostSuggestionFor } from './host.ts';
@@ -99,7 +99,7 @@ const lookedUpSubsystem = defineSubsystem({
 });
 
 /** Serves `weir policy suggest`, and gives observe/ the functions that name the ends of each recorded connection. */
-const suggestionsSubsystem = defineSubsystem({
+export const suggestionsSubsystem = defineSubsystem({
   name: 'suggestions',
   needs: [
     clusterSubsystem,
@@ -130,7 +130,7 @@ const suggestionsSubsystem = defineSubsystem({
       suggestHostPolicy: ({ query }) => suggestForHost(inputs, query.seconds),
       getSuggestionCoverage: () => collectObservedTimes(inputs),
     };
-    return { routes };
+    return { routes, collectSeen: (seconds: number) => collectSeen(inputs, seconds) };
   },
 });
 

@@ -69,6 +69,8 @@ export interface SuggestionScope {
   lookups?: readonly Lookup[];
   /** Set if a host would refuse labels with a project or a network in a peer. */
   hasEarlierRelease?: boolean;
+  /** Writes a peer that is a container. Default: its shortest clear form. */
+  peerText?: PeerText;
 }
 
 /**
@@ -78,7 +80,7 @@ export interface SuggestionScope {
  */
 export function* suggestionsFor(
   seen: readonly SeenConnection[],
-  { network, project, running = [], lookups = [], hasEarlierRelease = false }: SuggestionScope = {},
+  { network, project, running = [], lookups = [], ...form }: SuggestionScope = {},
 ): Steps<api.PolicySuggestion[]> {
   const isWanted = (each: Named): boolean =>
     !isPod(each) &&
@@ -86,7 +88,8 @@ export function* suggestionsFor(
     (project === undefined || each.project === project);
   const found = yield* filterInSteps(seen, isWanted);
   const others = found.length > 0 && (network ?? project) !== undefined ? running.filter(isWanted) : [];
-  const peerText = hasEarlierRelease ? shortPeer : yield* clearPeers([...running, ...seen]);
+  const peerText =
+    form.peerText ?? (form.hasEarlierRelease ? shortPeer : yield* clearPeers([...running, ...seen]));
   const isGone = goneAmong(running);
   const groups = new Map(
     others.map((each) => [serviceId(each), { named: each, own: [] as SeenConnection[] }]),

@@ -5,7 +5,7 @@
  */
 import type { Task } from '../../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
-import type { Rule } from '../../policy/index.ts';
+import { type Rule, withDeniedNames } from '../../policy/index.ts';
 import { extensionsSubsystem, wrappedBy } from '../extensions.ts';
 import { excludedLabels } from '../policy/excluded-labels.ts';
 import { PolicyRepository } from '../policy/repository.ts';
@@ -28,10 +28,10 @@ export const policySubsystem = defineSubsystem({
           extensions.requestProxy.value?.require(rules);
           extensions.ruleCheck.value?.(rules);
         },
-        check: (rules) => datapath.enforcement.check(rules),
+        check: (rules) => datapath.enforcement.check(withDeniedNames(rules)),
         apply: (rules, revision) => {
           wrappedBy(
-            (all: readonly Rule[]): void => datapath.enforcement.apply(all),
+            (all: readonly Rule[]): void => datapath.enforcement.apply(withDeniedNames(all)),
             extensions.ruleWriter,
           )(rules);
           revisions.add(datapath.policyMap.generation, revision, datapath.enforcement.rules);

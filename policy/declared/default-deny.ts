@@ -7,6 +7,7 @@
  * `weir:from=weir.egress=db:5432`. The "subject" is the container to which the rules apply.
  */
 import { sharesTcpPort } from '../parse/ports.ts';
+import { isProtectRule } from '../protected-rules.ts';
 import { hasRequest } from '../requests/denials.ts';
 import type { CompiledPolicy } from '../resolve/compile.ts';
 import { selectsName } from '../resolve/dns-name.ts';
@@ -15,7 +16,7 @@ import type { Peer, PolicyContext } from '../resolve/isolation.ts';
 import { RuleIndex } from '../resolve/rule-index.ts';
 import { isDeclared } from './origin.ts';
 
-/** Returns the origins of the labels and network options that turn on default deny for an endpoint. */
+/** Returns the origins of the labels, network options and rules of `weir protect` that turn on default deny for an endpoint. */
 export function defaultDenyOrigins(
   policy: CompiledPolicy,
   subject: Peer,
@@ -24,7 +25,7 @@ export function defaultDenyOrigins(
 ): string[] {
   const rules = mode === 'never' ? [] : RuleIndex.of(policy.rules).selecting(subject);
   return rules.flatMap(({ rule, enforces }) =>
-    enforces[direction] && isDeclared(rule) ? (rule.labels ?? []) : [],
+    enforces[direction] && (isDeclared(rule) || isProtectRule(rule)) ? (rule.labels ?? []) : [],
   );
 }
 

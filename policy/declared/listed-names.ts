@@ -11,7 +11,7 @@ import { hostPattern, PUBLIC_NAMES, selectorName } from '../resolve/dns-name.ts'
 import type { EgressItem, IcmpRule, NameSelector, PortRule, PortSpec } from '../rule.ts';
 
 const EVERY_PORT = (['TCP', 'UDP', 'SCTP'] as const).map((protocol) => ({ port: '0', protocol }));
-const PING: IcmpRule = {
+export const PING: IcmpRule = {
   fields: [
     { family: 'IPv4', type: 8 },
     { family: 'IPv6', type: 128 },

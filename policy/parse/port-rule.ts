@@ -55,7 +55,7 @@ export function parsePortRules(field: Field, context: PortRuleContext): PortRule
 
 function parsePortRule(field: Field, context: PortRuleContext): PortRule {
   const parts = members(field, {
-    known: ['ports', 'rules', 'serverNames', 'terminatingTLS', 'originatingTLS'],
+    known: ['ports', 'rules', 'serverNames', 'otherProtocols', 'terminatingTLS', 'originatingTLS'],
     unsupported: UNSUPPORTED,
   });
   const ports = parsePorts(parts.ports, field, context);
@@ -76,8 +76,11 @@ function parsePorts(field: Field | undefined, portRule: Field, { port }: PortRul
 
 function parseTls(parts: Partial<Record<keyof PortRule, Field>>): Omit<PortRule, 'ports'> {
   const serverNames = readLimitedList(parts.serverNames).map(parseServerName);
+  if (serverNames.length === 0 || (parts.rules ?? parts.terminatingTLS ?? parts.originatingTLS))
+    parts.otherProtocols?.fail('needs serverNames, without rules or a TLS context', 'remove it');
   return {
     ...(serverNames.length > 0 && { serverNames }),
+    ...(parts.otherProtocols?.boolean() === true && { otherProtocols: true }),
     ...(parts.terminatingTLS && { terminatingTLS: parseTlsContext(parts.terminatingTLS) }),
     ...(parts.originatingTLS && { originatingTLS: parseTlsContext(parts.originatingTLS) }),
   };

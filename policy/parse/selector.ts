@@ -21,6 +21,11 @@ const PREFIX = /^[A-Za-z0-9]([-A-Za-z0-9.]{0,251}[A-Za-z0-9])?$/;
 const POD_NAME = /^[-a-z0-9]{1,63}\/[-a-z0-9.]{1,253}$/;
 /** Network names that Docker accepts. */
 const NETWORK_NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,254}$/;
+/** The labels with the name of a container, service or project. Docker allows these more than Kubernetes does. */
+const OF_NAME =
+  /^(weir:name|container:com\.docker\.(compose\.(project|service)|swarm\.service\.name|stack\.namespace))$/;
+/** The labels whose values are lists of peers. */
+const OF_RULES = /^container:weir\.(ingress|egress)$/;
 
 /** Translates a key from the format of the policy file. */
 type KeyTranslator = (field: Field, written: string) => string;
@@ -118,7 +123,9 @@ function readKey(text: string): Label | undefined {
 function parseValue(field: Field, { source, key }: Label): string {
   const value = field.text();
   if (source === 'weir' && key === 'network') return parseNetworkName(field);
-  if (isLabelValue(value) || (`${source}:${key}` === NAME_LABEL && POD_NAME.test(value))) return value;
+  const name = `${source}:${key}`;
+  if (OF_RULES.test(name) || (OF_NAME.test(name) && /^[-\w.]+$/.test(value))) return value;
+  if (isLabelValue(value) || (name === NAME_LABEL && POD_NAME.test(value))) return value;
   return field.fail(
     `${quote(value)} is not a valid label value`,
     'write at most 63 letters, digits, - _ . that start and end with a letter or digit',

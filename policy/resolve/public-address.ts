@@ -10,7 +10,7 @@ import { PUBLIC_NAMES } from './dns-name.ts';
  * The private ranges. 198.18.0.0/15 and the documentation ranges are left out, because names get addresses from them
  * behind an upstream proxy.
  */
-const PRIVATE = [
+export const PRIVATE_RANGES = [
   ...[
     '0.0.0.0/8',
     '10.0.0.0/8',
@@ -29,7 +29,8 @@ const TRANSLATED = parseCidr('64:ff9b::/96');
 export function isPublicAddress(address: string): boolean {
   const real = finalAddress(address);
   return (
-    (!real.includes(':') || cidrContains(GLOBAL, real)) && !PRIVATE.some((range) => cidrContains(range, real))
+    (!real.includes(':') || cidrContains(GLOBAL, real)) &&
+    !PRIVATE_RANGES.some((range) => cidrContains(range, real))
   );
 }
 

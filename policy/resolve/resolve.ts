@@ -17,6 +17,7 @@
  * egress rules, the egress entries are those of the default isolation.
  */
 import { isMeshIdentity, RESERVED } from '../../base/identity/index.ts';
+import { isProtectRule } from '../protected-rules.ts';
 import { withAuthentication } from './authentication.ts';
 import type { CompiledItem, CompiledPolicy, CompiledRule, PeerSpec } from './compile.ts';
 import {
@@ -245,8 +246,8 @@ export class SubjectPolicy {
 
   /**
    * Whether the agent must handle the subject's DNS queries, because a rule contains DNS names or the container's DNS
-   * servers. That is also so for a sandbox that may reach no DNS server: the agent refuses its queries at once, which
-   * would otherwise time out.
+   * servers. That is also so for a sandbox or a protected container that may reach no DNS server: the agent refuses its
+   * queries at once and reports their names. They would otherwise time out.
    */
   get hasNames(): boolean {
     const items = this.rules.flatMap((rule) => rule.items.egress);
@@ -257,7 +258,9 @@ export class SubjectPolicy {
       ports.some((set) =>
         DNS_PROTOCOLS.some((protocol) => entryCovers(set, { protocol, port: DNS_PORT, portBits: 16 })),
       );
-    return this.rules.some(({ rule }) => rule.onlyLabels) && !items.some(reachesDns);
+    const refuses = ({ rule, enforces }: CompiledRule): boolean =>
+      rule.onlyLabels ?? (enforces.egress && isProtectRule(rule));
+    return this.rules.some(refuses) && !items.some(reachesDns);
   }
 
   /** Whether the endpoint has secrets, so that the agent has to see the answers to its queries. */

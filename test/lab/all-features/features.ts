@@ -15,6 +15,7 @@ import { addFloatingCounters, blockList, floatingPort, hostFirewall, userChain }
 import { fails, failsByName, isCounted, kafkaFails } from './denies.ts';
 import { INTERCEPTION } from './interception.ts';
 import { MESH } from './mesh.ts';
+import { PROTECTION } from './protection.ts';
 import type { Feature } from './site.ts';
 import { PATIENT_RESOLVER } from './workload.ts';
 import { FLOATING, HOSTS, METRICS, OTHER, WORLD } from './site.ts';
@@ -61,6 +62,7 @@ export const FEATURES: readonly Feature[] = [
       'another peer on the other host': fails('web', 'http://{db}/'),
     },
   },
+  PROTECTION,
   {
     name: 'encryption',
     prepare: ({ hosts }) => hosts[0].weir('cluster', 'encryption', 'on'),

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import { Readable } from 'node:stream';
+import { test } from 'node:test';
+import { type FakeAgent, withCommands } from '../../base/command/fake-agent.test-support.ts';
+import { addProtect, addReview } from './cli.ts';
+
+const { fakeAgent, runWeir } = withCommands(addProtect, addReview);
+const RULE = { subject: 'shop/web', direction: 'egress', action: 'allow', entry: 'db@shop:5432/tcp' };
+const CHANGE = {
+  revision: 2,
+  scopes: [{ name: 'shop', state: 'enforced', since: '', watchedSeconds: 7_200 }],
+  added: [RULE],
+  removed: [],
+  notes: [],
+};
+
+function inTerminal(agent: FakeAgent, line: string, typed: string) {
+  const openStdin = () => Object.assign(Readable.from([typed]), { isTTY: true });
+  return runWeir(line.split(' '), { env: { WEIR_SOCK: agent.socket }, openStdin });
+}
+
+const changes = ({ requests }: FakeAgent) =>
+  requests.flatMap(({ body }) => (body && !('dryRun' in Object(body)) ? body : []));
+
+test('--enforce shows the rules and the time, and applies just these after a yes', async () => {
+  await using agent = await fakeAgent({ 'POST /v1/protection': CHANGE });
+  const { err } = await inTerminal(agent, 'protect --all --enforce', 'Y\n');
+  assert.match(err, /shop\/web +egress +db@shop:5432\/tcp\nshop: enforce, after watching for 2h\nGo on/);
+  assert.deepEqual(changes(agent), [{ action: 'enforce', all: true, only: [RULE] }]);
+});
+
+test('no verdict changes without a yes, or after a mistake in the command', async () => {
+  await using agent = await fakeAgent({ 'POST /v1/protection': CHANGE });
+  for (const flags of ['--enforce', '--off', '--for 1h', '--remove a']) {
+    assert.equal((await agent.weir(`protect shop ${flags}`)).code, 2);
+    assert.equal((await inTerminal(agent, `protect shop ${flags}`, '\n')).code, 1);
+  }
+  for (const flags of ['--off', 'shop --all --off', 'shop --off --enforce', 'shop --since 1h'])
+    assert.equal((await agent.weir(`protect ${flags} --yes`)).code, 2, flags);
+  assert.deepEqual(changes(agent), []);
+});
+
+test('weir review asks for each entry in a terminal, and otherwise only lists them', async () => {
+  const time = new Date().toISOString();
+  const entries = ['a', 'b', 'c', 'd', 'e'].map((id) => ({
+    id,
+    kind: 'denied',
+    client: 'web\u001B[2J',
+    server: 'db',
+    port: '80/tcp',
+    firstSeen: time,
+    lastSeen: time,
+    count: 1,
+    allows: [RULE],
+  }));
+  await using agent = await fakeAgent({
+    'GET /v1/review': { entries, unavailable: [] },
+    'POST /v1/review': CHANGE,
+  });
+  assert.match((await agent.weir('review')).out, /^a +denied +web \[2J +db +80\/tcp/m);
+  await inTerminal(agent, 'review', 'a\nabort\nh\nd\nq\n');
+  assert.deepEqual(changes(agent), [
+    { action: 'allow', ids: ['a'] },
+    { action: 'allow', seconds: 3_600, ids: ['c'] },
+    { action: 'deny', ids: ['d'] },
+  ]);
+});

@@ -1,0 +1,145 @@
+/** `weir protect`: learns what containers need, and then allows only that. It shows each change before it makes it. */
+import { type Command, Option } from 'commander';
+import {
+  type Client,
+  collect,
+  CommandError,
+  type Context,
+  forSeconds,
+  type Io,
+  type OutputOptions,
+  printable,
+  show,
+  sinceSeconds,
+  usage,
+  withOutput,
+} from '../../../base/command/index.ts';
+import type { api } from '../../../base/core/index.ts';
+import { Dialog } from './dialog.ts';
+import { behindText, changeText, isEmptyChange, labelsText, protectionText } from './text.ts';
+
+interface Options extends OutputOptions {
+  all?: true;
+  enforce?: true;
+  off?: true;
+  remove?: string[];
+  for?: number;
+  since?: number;
+  list?: true;
+  export?: 'labels' | 'policy';
+  dryRun?: true;
+  yes?: true;
+}
+
+const MAX_DAYS = 30;
+const MODES = ['enforce', 'off', 'remove', 'for', 'list', 'export'];
+
+function toRequest(names: string[], options: Options): api.ProtectionRequest {
+  const { all = false, enforce, off, remove: entries, for: seconds, since } = options;
+  if (all === names.length > 0)
+    throw usage('name projects or containers, or pass --all', 'write one of both, as in weir protect shop');
+  if (since !== undefined && !enforce) throw usage('--since needs --enforce');
+  const targets = all ? { all } : { names };
+  if (enforce) return { action: 'enforce', ...targets, ...(since && { sinceSeconds: since }) };
+  if (entries !== undefined) return { action: 'remove', ...targets, entries };
+  return { action: off ? 'off' : 'learn', ...targets, ...(seconds && { seconds }) };
+}
+
+function nextStep({ action, names = ['--all'], seconds }: api.ProtectionRequest): string {
+  if (action === 'enforce') return 'Enforced. `weir review` lists what is denied from now on.\n';
+  if (action !== 'learn' || seconds !== undefined) return 'Done.\n';
+  return `Use the containers for a while, also their rare jobs. Then run: weir protect ${names.join(' ')} --enforce\n`;
+}
+
+async function confirm(io: Io, plan: api.ProtectionChange): Promise<void> {
+  io.err(changeText(plan));
+  using dialog = Dialog.open(io);
+  if (dialog === undefined)
+    throw usage(
+      'weir protect cannot ask without a terminal, and has changed nothing',
+      'pass --yes, or --dry-run',
+    );
+  if (!/^y(es)?$/.test((await dialog.ask('Go on? [y/N] ')) ?? ''))
+    throw new CommandError('nothing was changed');
+}
+
+async function change(
+  io: Io,
+  client: Client,
+  request: api.ProtectionRequest,
+  options: Options,
+): Promise<void> {
+  const send = (more: Partial<api.ProtectionRequest>): Promise<api.ProtectionChange> =>
+    client.call('changeProtection', { body: { ...request, ...more } });
+  if (options.dryRun) return show(io, options, await send({ dryRun: true }), changeText);
+  // Learning without an end changes no verdict, so it needs no answer.
+  const isHarmless = request.action === 'learn' && request.seconds === undefined;
+  const plan = options.yes || isHarmless ? undefined : await send({ dryRun: true });
+  if (plan !== undefined && isEmptyChange(plan)) return show(io, options, plan, changeText);
+  if (plan !== undefined) await confirm(io, plan);
+  const result = await send(plan ? { only: plan.added } : {});
+  await show(
+    io,
+    options,
+    result,
+    () => (plan ? '' : changeText(result)) + (isEmptyChange(result) ? '' : nextStep(request)),
+  );
+  io.err(behindText(result));
+}
+
+async function exportRules(io: Io, client: Client, name: string[], options: Options): Promise<void> {
+  const found = await client.call('exportProtection', { query: { name } });
+  const isPolicy = options.export === 'policy';
+  if ((isPolicy ? found.rules : found.containers).length === 0)
+    throw new CommandError('there are no rules to export; `weir protect --enforce` writes them');
+  if (!isPolicy) for (const note of found.notes) io.err(`weir: ${printable(note)}\n`);
+  await show(
+    io,
+    options,
+    found,
+    isPolicy ? ({ rules }) => `${JSON.stringify(rules, null, 2)}\n` : labelsText,
+  );
+}
+
+async function protect(io: Io, client: Client, names: string[], options: Options): Promise<void> {
+  if (options.export !== undefined) return exportRules(io, client, names, options);
+  const isBare = names.length === 0 && !['all', 'since', ...MODES].some((key) => key in options);
+  if (options.list || isBare)
+    return show(io, options, await client.call('getProtection', { query: { name: names } }), protectionText);
+  return change(io, client, toRequest(names, options), options);
+}
+
+function mode(flags: string, description: string): Option {
+  const option = new Option(flags, description);
+  return option.conflicts(MODES.filter((other) => other !== option.name()));
+}
+
+export function addProtect(program: Command, context: Context): void {
+  withOutput(program.command('protect'))
+    .description('learn which connections containers need, and then allow only these')
+    .argument('[names...]', 'Compose projects, PROJECT/SERVICE, or containers')
+    .option('--all', 'all projects and containers; later ones start learning by themselves')
+    .addOption(mode('--enforce', 'allow only what was seen'))
+    .option(
+      '--since <time>',
+      'with --enforce: add what was seen in this time, such as 7d; default: since learning began',
+      sinceSeconds,
+    )
+    .addOption(
+      mode(
+        '--for <time>',
+        'learn for this time, such as 1h, also if enforced; then add that and enforce',
+      ).argParser(forSeconds(MAX_DAYS)),
+    )
+    .addOption(mode('--off', 'end the protection, and delete its rules'))
+    .addOption(mode('--remove <entry>', 'remove an entry from the rules; can be repeated').argParser(collect))
+    .addOption(mode('--list', 'show the states and rules; the default without names'))
+    .addOption(
+      mode('--export <form>', 'print the rules as labels or as a policy file').choices(['labels', 'policy']),
+    )
+    .option('--dry-run', 'only show what would change')
+    .option('-y, --yes', 'do not ask')
+    .action((names: string[], options: Options, command: Command) =>
+      protect(context.io, context.client(command), names, options),
+    );
+}

@@ -1,0 +1,117 @@
+/** `weir review`: lists the connections that are new or denied, and takes a decision on each. */
+import { type Command, Option } from 'commander';
+import {
+  type Client,
+  CommandError,
+  type Context,
+  forSeconds,
+  type Io,
+  type OutputOptions,
+  printable,
+  show,
+  table,
+  usage,
+  withOutput,
+} from '../../../base/command/index.ts';
+import type { api } from '../../../base/core/index.ts';
+import { Dialog } from './dialog.ts';
+import { behindText, changeText, distanceText, rulesText } from './text.ts';
+
+type Action = api.ReviewDecision['action'];
+
+interface Options extends OutputOptions, Partial<Record<Action, string[]>> {
+  for?: number;
+  list?: true;
+  outside?: true;
+}
+
+const ACTIONS: readonly Action[] = ['allow', 'deny', 'undo'];
+const MAX_DAYS = 365;
+const HOUR_SECONDS = 3_600;
+
+function listText({ entries }: api.Review): string {
+  if (entries.length === 0) return 'Nothing waits for a decision.\n';
+  const rows = entries.map(({ id, kind, client, server, port, firstSeen, lastSeen }) => [
+    id,
+    kind,
+    client,
+    server,
+    port,
+    `${distanceText(firstSeen)} ago`,
+    `${distanceText(lastSeen)} ago`,
+  ]);
+  const notes = entries.flatMap(({ id, note }) => (note === undefined ? [] : `${id}: ${printable(note)}\n`));
+  return table(['ID', 'KIND', 'CLIENT', 'SERVER', 'PORT', 'FIRST', 'LAST'], rows) + notes.join('');
+}
+
+function question({ kind, client, server, port, allows, note }: api.ReviewEntry): string {
+  const head = `\n${printable(`${kind}: ${client} -> ${server} ${port}`)}\n${note ? `${printable(note)}\n` : ''}`;
+  if (allows.length === 0) return `${head}[d]eny, [s]kip or [q]uit? `;
+  return `${head}Allowing adds:\n${rulesText(allows)}[a]llow, allow for an [h]our, [d]eny, [s]kip or [q]uit? `;
+}
+
+/** Returns the decision for an answer; undefined skips the entry. */
+function readAnswer(answer: string, seconds?: number): Omit<api.ReviewDecision, 'ids'> | undefined {
+  if (/^h(our)?$/.test(answer)) return { action: 'allow', seconds: HOUR_SECONDS };
+  const action = (['allow', 'deny'] as const).find((each) => [each, each[0]].includes(answer));
+  return action && { action, ...(seconds && { seconds }) };
+}
+
+async function askForEach(io: Io, client: Client, dialog: Dialog, options: Options): Promise<void> {
+  const asked = new Set<string>();
+  for (;;) {
+    // One decision can settle other entries, or change what they would add.
+    const { entries } = await client.call('getReview', { query: { outside: options.outside } });
+    const entry = entries.find(({ id }) => !asked.has(id));
+    const answer = entry && (await dialog.ask(question(entry)));
+    if (entry === undefined || answer === undefined || /^q(uit)?$/.test(answer)) return;
+    asked.add(entry.id);
+    const decision = readAnswer(answer, options.for);
+    try {
+      const result =
+        decision && (await client.call('decideReview', { body: { ...decision, ids: [entry.id] } }));
+      io.err(
+        result
+          ? `Done. To take it back: weir review --undo ${entry.id}\n${behindText(result)}`
+          : 'Skipped.\n',
+      );
+    } catch (error) {
+      if (!(error instanceof CommandError) || error.code !== 'REVIEW_REFUSED') throw error;
+      io.err(`weir: ${printable(error.message)}\n`);
+    }
+  }
+}
+
+async function list(io: Io, client: Client, options: Options): Promise<void> {
+  const found = await client.call('getReview', { query: { outside: options.outside } });
+  using dialog = options.list || options.output ? undefined : Dialog.open(io);
+  if (dialog === undefined && options.for !== undefined) throw usage('--for needs --allow or --deny');
+  for (const { node, reason } of found.unavailable)
+    io.err(`weir: the entries of host ${printable(`${node} are missing: ${reason}`)}\n`);
+  await show(io, options, found, listText);
+  if (dialog !== undefined && found.entries.length > 0) await askForEach(io, client, dialog, options);
+}
+
+async function review(io: Io, client: Client, options: Options): Promise<void> {
+  const action = ACTIONS.find((each) => options[each] !== undefined);
+  if (action === undefined) return list(io, client, options);
+  const ids = options[action]!.flatMap((text) => text.toLowerCase().split(/[,\s]+/)).filter(Boolean);
+  if (ids.length === 0) throw usage(`--${action} needs an ID`, '`weir review --list` shows them');
+  const result = await client.call('decideReview', {
+    body: { action, ids, ...(options.for && { seconds: options.for }) },
+  });
+  await show(io, options, result, changeText);
+  io.err(behindText(result));
+}
+
+export function addReview(program: Command, context: Context): void {
+  withOutput(program.command('review'))
+    .description('list the connections that are new or denied, and allow or deny them')
+    .addOption(new Option('--allow <ids...>', 'allow these entries at both ends').conflicts(['deny', 'undo']))
+    .addOption(new Option('--deny <ids...>', 'deny these entries, and list them no more').conflicts('undo'))
+    .addOption(new Option('--undo <ids...>', 'take these decisions back').conflicts('for'))
+    .option('--for <time>', 'let the decisions end after this time, such as 1h', forSeconds(MAX_DAYS))
+    .addOption(new Option('--list', 'only list the entries, also in a terminal').conflicts([...ACTIONS]))
+    .option('--outside', 'list the denied clients of the internet by port')
+    .action((options: Options, command: Command) => review(context.io, context.client(command), options));
+}

@@ -1,0 +1,107 @@
+/** Formats the states, rules and changes of `weir protect` and `weir review` for people. */
+import { durationText, printable, table } from '../../../base/command/index.ts';
+import type { api } from '../../../base/core/index.ts';
+
+/** Returns the distance of a time from now, such as `3h 20m`. */
+export function distanceText(time: string): string {
+  return durationText(Math.max(1, Math.round(Math.abs(Date.parse(time) - Date.now()) / 1000)));
+}
+
+const scopeName = ({ name }: api.ProtectedScope): string => (name === '*' ? '(new projects)' : name);
+
+function entryText({ action, entry, decision, until }: api.ProtectedRule): string {
+  const remarks = [
+    ...(action === 'extend' ? ['beside its own rules'] : []),
+    ...(decision === undefined ? [] : [decision]),
+    ...(until === undefined ? [] : [`for ${distanceText(until)}`]),
+  ];
+  const start = { allow: '', extend: '', deny: 'deny ', ignore: 'ignore ' }[action];
+  return `${start}${entry}${remarks.length === 0 ? '' : ` (${remarks.join(', ')})`}`;
+}
+
+/** Returns a line for each rule, with each subject and direction once. */
+export function rulesText(rules: readonly api.ProtectedRule[]): string {
+  const sorted = rules.toSorted(
+    (a, b) => a.subject.localeCompare(b.subject) || b.direction.localeCompare(a.direction),
+  );
+  const isSameList = (a: api.ProtectedRule, b?: api.ProtectedRule): boolean =>
+    a.subject === b?.subject && a.direction === b.direction;
+  const shown = sorted.filter((rule, at) => rule.entry !== 'none' || !isSameList(rule, sorted[at + 1]));
+  const rows = shown.map((rule, at) => [
+    rule.subject === shown[at - 1]?.subject ? '' : `  ${rule.subject}`,
+    isSameList(rule, shown[at - 1]) || rule.subject === '*' ? '' : rule.direction,
+    entryText(rule),
+  ]);
+  return table(undefined, rows);
+}
+
+export function protectionText({ scopes, rules }: api.Protection): string {
+  if (scopes.length + rules.length === 0)
+    return 'Nothing is protected. `weir protect --all` starts learning.\n';
+  const rows = scopes.map((scope) => [
+    scopeName(scope),
+    scope.until === undefined ? scope.state : `${scope.state}, ends in ${distanceText(scope.until)}`,
+    `${distanceText(scope.since)} ago`,
+  ]);
+  return (rows.length > 0 ? table(['NAME', 'STATE', 'SINCE'], rows) : '') + section('Rules', rules);
+}
+
+const section = (title: string, rules: readonly api.ProtectedRule[]): string =>
+  rules.length === 0 ? '' : `${title}:\n${rulesText(rules)}`;
+
+function stepText(scope: api.ProtectedScope): string {
+  const { state, until, watchedSeconds = 0 } = scope;
+  const learn = until === undefined ? 'learn' : `allow and learn for ${distanceText(until)}, then enforce`;
+  const steps = {
+    learning: learn,
+    enforced: `enforce, after watching for ${durationText(watchedSeconds) || '0s'}`,
+    off: 'end the protection',
+  };
+  return `${printable(scopeName(scope))}: ${steps[state]}\n`;
+}
+
+export function isEmptyChange({ scopes, added, removed }: api.ProtectionChange): boolean {
+  return scopes.length + added.length + removed.length === 0;
+}
+
+export function changeText(change: api.ProtectionChange): string {
+  const { scopes, added, removed, notes } = change;
+  return [
+    section('Add', added),
+    section('Remove', removed),
+    ...scopes.map(stepText),
+    isEmptyChange(change) ? 'Nothing changes.\n' : '',
+    ...notes.map((note) => `Note: ${printable(note)}\n`),
+  ].join('');
+}
+
+export function behindText({ behind, revision }: api.ProtectionChange): string {
+  return behind === undefined
+    ? ''
+    : `Warning: earlier rules may still apply on ${behind.join(', ')}: run \`weir policy wait ${revision}\`\n`;
+}
+
+/** Returns a Compose file for each project, and flags for the other containers. JSON's strings are valid in YAML. */
+export function labelsText({ containers }: api.ProtectionExport): string {
+  const services = containers.filter(({ isService }) => isService);
+  const files = Array.from(new Set(services.map(({ project }) => project)), (project) => [
+    `--- # ${printable(project ?? 'without a project')}`,
+    'services:',
+    ...services
+      .filter((each) => each.project === project)
+      .flatMap(({ name, labels }) => [
+        `  ${JSON.stringify(name)}:`,
+        '    labels:',
+        ...Object.entries(labels).map(
+          ([key, value]) => `      ${key}: ${JSON.stringify(value.split('$').join('$$'))}`,
+        ),
+      ]),
+  ]);
+  const flag = ([key, value]: [string, string]): string => `-l ${key}='${value.replaceAll("'", "'\\''")}'`;
+  const others = containers
+    .filter(({ isService }) => !isService)
+    .map(({ name, labels }) =>
+      printable(`# docker run --name ${name} ${Object.entries(labels).map(flag).join(' ')} …`),
+    );
+  return [...files.flat(), ...others, ''].join('\n');
+}

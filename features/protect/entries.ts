@@ -1,0 +1,88 @@
+/**
+ * The entries in the lists of `weir protect`. They are those of the labels `weir.ingress` and `weir.egress`, and two more
+ * that only a policy file can express: the peer `internet` for all public addresses, and `PEER/icmp` for ping. Containers
+ * are always written in their exact form, such as `db@shop`, so `internet` is never the name of one.
+ */
+import {
+  addressFromNumber,
+  addressNumber,
+  type Cidr,
+  cidrContains,
+  cidrSize,
+  parseCidr,
+  prefixAround,
+  tryAddress,
+} from '../../base/core/index.ts';
+import {
+  type CidrRange,
+  type Direction,
+  type EgressItem,
+  isPeerName,
+  isPublicAddress,
+  PING,
+  PRIVATE_RANGES,
+  ruleOfTexts,
+  splitItem,
+} from '../../policy/index.ts';
+
+export const INTERNET = 'internet';
+/** Allows the lookup of every name. A list with this entry has no DNS names, which would limit it to its own DNS servers. */
+export const ALL_LOOKUPS = 'world:53';
+/** Allows nothing, but records that a service is known. */
+export const NOTHING = 'none';
+
+export const isPing = (entry: string): boolean => splitItem(entry).protocol === 'icmp';
+export const isInternet = (entry: string): boolean => splitItem(entry).peer === INTERNET;
+export const isDnsEntry = (entry: string): boolean => isPeerName(splitItem(entry).peer);
+
+/** Whether a peer, such as `[2001:db8::1]`, is a public address. */
+export function isPublicPeer(peer: string): boolean {
+  const address = tryAddress(peer.replace(/^\[(.*)\]$/, '$1'));
+  return address !== undefined && isPublicAddress(address);
+}
+
+/** Returns the ranges of `internet`. A LAN has public addresses with IPv6, so `lans` are left out too. */
+export function internetRanges(lans: readonly string[]): CidrRange[] {
+  const others = [...PRIVATE_RANGES, ...lans.map(parseCidr)];
+  return ['0.0.0.0/0', '2000::/3'].map((cidr) => ({
+    cidr,
+    except: [
+      ...new Set(others.filter((each) => cidrContains(parseCidr(cidr), each)).map(({ text }) => text)),
+    ],
+  }));
+}
+
+/** Returns the items of a rule for these entries. Throws UserError POLICY_LABEL_INVALID. */
+export function toItems(
+  entries: readonly string[],
+  direction: Direction,
+  internet: CidrRange[],
+): EgressItem[] {
+  const parse = (list: readonly string[]): EgressItem[] =>
+    list.length === 0 ? [] : (ruleOfTexts({}, { [direction]: list.join('\n') })[direction] ?? []);
+  const isSpecial = (entry: string): boolean => isPing(entry) || isInternet(entry);
+  const special = entries.filter(isSpecial).flatMap((entry) => {
+    const [item = {}, ...lookups] = parse([isPing(entry) ? splitItem(entry).peer : entry]);
+    const { toEndpoints: _container, ...ports } = item;
+    const withPeer = isInternet(entry) ? { toCIDRSet: internet, ...ports } : item;
+    return [{ ...withPeer, ...(isPing(entry) && { icmps: [PING] }) }, ...lookups];
+  });
+  return [...parse(entries.filter((entry) => !isSpecial(entry))), ...special];
+}
+
+/** Returns the entries of a label that mean the same as one entry. A label has no exceptions, so `internet` needs many. */
+export function toLabelEntries(entry: string, internet: readonly CidrRange[]): string[] {
+  if (!isInternet(entry)) return [entry];
+  return internet
+    .flatMap(({ cidr, except = [] }) => subtract(parseCidr(cidr), except.map(parseCidr)))
+    .map(({ family, address, length, text }) =>
+      entry.replace(INTERNET, family === 4 ? text : `[${address}]/${length}`),
+    );
+}
+
+function subtract(range: Cidr, holes: readonly Cidr[]): Cidr[] {
+  if (holes.some((hole) => cidrContains(hole, range))) return [];
+  if (!holes.some((hole) => cidrContains(range, hole))) return [range];
+  const middle = addressFromNumber(addressNumber(range.address) + cidrSize(range) / 2n);
+  return [range.address, middle].flatMap((start) => subtract(prefixAround(start, range.length + 1), holes));
+}

@@ -1,0 +1,65 @@
+/** Writes the rules of `weir protect` as labels, for users who want them in their Compose files. */
+import type { api } from '../../base/core/index.ts';
+import { namedBy } from '../../observe/index.ts';
+import { type CidrRange, DENY_KEY } from '../../policy/index.ts';
+import { isPing, NOTHING, toLabelEntries } from './entries.ts';
+import {
+  DIRECTIONS,
+  findScope,
+  groupBy,
+  type Line,
+  type Protection,
+  selectorKey,
+  selectorName,
+} from './protection.ts';
+import { activeEntries } from './stored-rules.ts';
+
+/** Returns the labels of the enforced services and containers. */
+export function exportLabels(
+  { scopes, lines }: Protection,
+  internet: readonly CidrRange[],
+): Omit<api.ProtectionExport, 'rules'> {
+  const enforced = lines.filter(
+    ({ selector, action }) => action !== 'ignore' && findScope(scopes, selector)?.state === 'enforced',
+  );
+  const notes = enforced.flatMap((line) => {
+    const reason = omission(line);
+    return reason === undefined
+      ? []
+      : `${selectorName(line.selector)}: the labels lack ${line.entry}, ${reason}`;
+  });
+  const own = enforced.filter(({ action }) => action !== 'extend');
+  const containers = Array.from(groupBy(own, ({ selector }) => selectorKey(selector)).values(), (all) => {
+    const { selector } = all[0]!;
+    const named = namedBy(
+      selectorName(selector),
+      Object.entries(selector).map((pair) => pair.join('=')),
+    );
+    const { subject: name, project, isService } = named;
+    return { name, isService, ...(project !== undefined && { project }), labels: toLabels(all, internet) };
+  });
+  return { containers, notes };
+}
+
+/** Returns why the labels cannot have a line; undefined if they can. */
+function omission({ action, entry, until }: Line): string | undefined {
+  if (until !== undefined) return 'which is temporary';
+  if (action === 'extend') return 'which belongs to its own label or imported rule';
+  return isPing(entry) ? 'because a label cannot name ping' : undefined;
+}
+
+function toLabels(lines: readonly Line[], internet: readonly CidrRange[]): Record<string, string> {
+  const labels: Record<string, string> = {};
+  for (const direction of DIRECTIONS) {
+    const list = lines.filter((line) => line.direction === direction);
+    if (list.length === 0) continue;
+    const { allowed, denied } = activeEntries(
+      list.filter((line) => line.entry !== NOTHING && !omission(line)),
+      true,
+    );
+    labels[`weir.${direction}`] =
+      allowed.flatMap((entry) => toLabelEntries(entry, internet)).join(', ') || NOTHING;
+    if (denied.length > 0) labels[DENY_KEY] = denied.join(', ');
+  }
+  return labels;
+}

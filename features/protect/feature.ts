@@ -1,0 +1,204 @@
+/**
+ * Connects `weir protect` and `weir review` to the agent. The first learns what containers need, and then allows only that
+ * (plan.ts). The second lists what is new or denied afterwards (review/). Both store imported rules (stored-rules.ts).
+ */
+import { networkInterfaces } from 'node:os';
+import { join } from 'node:path';
+import {
+  type api,
+  type AuditChange,
+  backgroundTasks,
+  badRequest,
+  describeError,
+  prefixAround,
+  type Routes,
+  type Task,
+} from '../../base/core/index.ts';
+import { auditLogSubsystem, defineSubsystem, type Feature } from '../../base/feature/index.ts';
+import { questionsSubsystem } from '../../cluster/feature.ts';
+import {
+  datapathSubsystem,
+  extensionsSubsystem,
+  networkApiSubsystem,
+  policyLabelsSubsystem,
+  policySubsystem,
+} from '../../network/feature.ts';
+import type { AuditedChange } from '../../network/index.ts';
+import { monitorSubsystem } from '../../observe/feature.ts';
+import { namedBy } from '../../observe/index.ts';
+import { notifySubsystem } from '../notify/feature.ts';
+import { psSubsystem } from '../ps/feature.ts';
+import { suggestionsSubsystem } from '../suggest/feature.ts';
+import { internetRanges } from './entries.ts';
+import { gapWarning } from './gaps.ts';
+import { containerState, isEverything } from './protection.ts';
+import { Protector } from './protector.ts';
+import { withOneForScanners } from './review/decisions.ts';
+import { EntryFile } from './review/entry-file.ts';
+
+const DAY_SECONDS = 86_400;
+const UPDATE_MS = 5_000;
+const RETRY_MS = 5_000;
+/** The longest wait for an end, because the clock may be set meanwhile. */
+const WAIT_MS = 10_000;
+const PROTECT_EVENTS = {
+  learn: 'protect.learn',
+  enforce: 'protect.enforce',
+  off: 'protect.off',
+  remove: 'protect.remove',
+};
+const REVIEW_EVENTS = { allow: 'review.allow', deny: 'review.deny', undo: 'review.undo' };
+
+/** Returns the IPv6 networks of this host. DHCPv6 gives an address the length 128, although its LAN has 64. */
+function ipv6Lans(): string[] {
+  const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
+  return addresses
+    .flatMap(({ family, address }) => (family === 'IPv6' ? prefixAround(address, 64).text : []))
+    .toSorted();
+}
+
+const protectSubsystem = defineSubsystem({
+  name: 'protection',
+  needs: [
+    questionsSubsystem,
+    extensionsSubsystem,
+    datapathSubsystem,
+    policyLabelsSubsystem,
+    policySubsystem,
+    networkApiSubsystem,
+    monitorSubsystem,
+    suggestionsSubsystem,
+    psSubsystem,
+  ],
+  open: ({ config, extensions, datapath, policyLabels, ps, ...inputs }) => {
+    const protector = new Protector({
+      policy: inputs.policy,
+      questions: inputs.questions,
+      collectSeen: inputs.collectSeen,
+      context: datapath.enforcement.context,
+      rulesOf: (labels) => policyLabels.rulesOf(labels),
+      members: () =>
+        datapath.endpoints
+          .list()
+          .flatMap(({ owner }) =>
+            owner?.containerName ? { name: owner.containerName, labels: owner.labels } : [],
+          ),
+      listContainers: async () => (await ps.list()).containers,
+      surroundings: () => ({
+        hasLabels: config.policyLabels === 'on',
+        checksServerNames: extensions.requestProxy.value?.checksServerNames === true,
+        internet: internetRanges(ipv6Lans()),
+      }),
+      prepare: (rules) => (policyLabels.requireProxyFor(rules), policyLabels.use(rules)),
+      historySeconds: config.historyDays * DAY_SECONDS,
+      now: Date.now,
+    });
+    inputs.isLearning.set(
+      (name, labels) => containerState(protector.view().protection, namedBy(name, labels)) === 'learning',
+    );
+    const status = {
+      protect: () =>
+        protector.entries.isUnused
+          ? undefined
+          : protectStatus(protector, async () => (await ps.listHere()).containers),
+    };
+    return { protector, routes: protectRoutes(protector, inputs.audited), status };
+  },
+});
+
+function protectRoutes(protector: Protector, audited: AuditedChange): Routes {
+  return {
+    getProtection: ({ query }) => protector.get(query.name),
+    exportProtection: ({ query }) => protector.export(query.name),
+    getReview: ({ query }) => protector.review(query.outside),
+    changeProtection: (call) => {
+      const request = call.body();
+      const { all = false, names = [], action, dryRun } = request;
+      if (all === names.length > 0) throw badRequest('select the containers: names, or all=true');
+      return dryRun
+        ? protector.change(request)
+        : audited(call, PROTECT_EVENTS[action], () => protector.change(request));
+    },
+    decideReview: (call) => {
+      const request = call.body();
+      return audited(call, REVIEW_EVENTS[request.action], () => protector.decide(request));
+    },
+  };
+}
+
+async function protectStatus(
+  protector: Protector,
+  listHere: () => Promise<api.ListedContainer[]>,
+): Promise<api.Component> {
+  const open = withOneForScanners((await protector.report()).entries).length;
+  const { protection } = protector.view();
+  const count = (state: string): number =>
+    protection.scopes.filter((each) => each.state === state && !isEverything(each.selector)).length;
+  const details = { enforced: count('enforced'), learning: count('learning'), openEntries: open };
+  const message = `${details.enforced} enforced, ${details.learning} learning; ${open} for \`weir review\` on this host`;
+  const warning = details.enforced === 0 ? undefined : gapWarning(await listHere(), protection);
+  return warning === undefined
+    ? { state: 'ok', message, details }
+    : { state: 'warning', message: warning, details };
+}
+
+/** Collects the open entries from the flows, saves them, and tells the webhooks of each new one. */
+const reviewSubsystem = defineSubsystem({
+  name: 'review',
+  needs: [protectSubsystem, monitorSubsystem, notifySubsystem],
+  open: ({ protector, config, flowLog, notifier, supervisor, log }) => {
+    const { entries } = protector;
+    const file = new EntryFile(join(config.stateDir, 'review.json'), entries);
+    entries.onAdded.add(({ kind, id, client, server, port }) =>
+      notifier.send({ kind, id, text: `${client} -> ${server} ${port}`.trim() }),
+    );
+    const run = (): Promise<void> => protector.report().then(() => file.save());
+    const inputs = (): unknown[] => [entries.changes.entries, protector.view()];
+    const tasks = backgroundTasks(supervisor, [
+      { name: 'save the entries of weir review', everyMs: UPDATE_MS, run, inputs },
+    ]);
+    return {
+      restore: async () => {
+        await file.load(log);
+        flowLog.onFlow.add((kind, occurrence) => entries.addFlow(kind, occurrence));
+      },
+      serve: tasks.serve,
+      close: async () => {
+        await tasks.close();
+        await file
+          .save(true)
+          .catch((error: unknown) =>
+            log.warn('cannot save the entries of weir review', { reason: describeError(error) }),
+          );
+      },
+    };
+  },
+});
+
+/** Ends learning and decisions whose time is over. Each host tries, and the first one changes the policy. */
+const expirySubsystem = defineSubsystem({
+  name: 'ends of learning and decisions',
+  needs: [protectSubsystem, policySubsystem, networkApiSubsystem, auditLogSubsystem],
+  open: ({ protector, policy, audited, auditLog, supervisor, log }) => {
+    const audit = (change: AuditChange): void => auditLog.write({ origin: 'agent' }, change);
+    const run = async (): Promise<number | undefined> => {
+      if (protector.nextEnd <= Date.now())
+        for (const reason of (await audited({ audit }, 'protect.expire', () => protector.expire())).notes)
+          log.warn('learning has ended without new rules', { reason });
+      const left = protector.nextEnd - Date.now();
+      if (left === Infinity) return undefined;
+      return left > 0 ? Math.min(left, WAIT_MS) : RETRY_MS;
+    };
+    let task: Task | undefined;
+    policy.onChange.add(() => void (protector.nextEnd < Infinity && task?.wake()));
+    const options = {
+      name: 'end a learning or decision whose time is over',
+      run,
+      maxRetryMs: RETRY_MS,
+      isVital: true,
+    };
+    return { serve: () => void (task = supervisor.start(options)), close: () => task?.stop() };
+  },
+});
+
+export const protectFeature: Feature = { subsystems: [reviewSubsystem, expirySubsystem] };

@@ -1,0 +1,70 @@
+/** Finds the containers for which the rules of `weir protect` do not hold, such as one that a redeploy has put on a bridge. */
+import type { api } from '../../base/core/index.ts';
+import { NAME_LABEL } from '../../base/identity/index.ts';
+import { PROJECT_LABEL, SERVICE_LABELS } from '../../policy/index.ts';
+import {
+  DIRECTIONS,
+  findScope,
+  includes,
+  type Protection,
+  type Selector,
+  selectorName,
+} from './protection.ts';
+
+/** With these, traffic passes without rules. The other bypasses need a container that attacks weir. */
+const OPENING: ReadonlySet<api.Bypass['kind']> = new Set([
+  'other-network',
+  'host-network',
+  'audit',
+  'policy-mode',
+]);
+const MAX_NAMED = 5;
+
+export function listedSelector({ project, service, name }: api.ListedContainer): Selector {
+  return service === '' ? { [NAME_LABEL]: name } : { [SERVICE_LABELS[0]]: service, [PROJECT_LABEL]: project };
+}
+
+const withReasons = (name: string, reasons: readonly { message: string }[]): string =>
+  `${name} (${reasons.map(({ message }) => message).join(', ')})`;
+
+function shortList(texts: readonly string[]): string {
+  const all = [...new Set(texts)];
+  return (
+    all.slice(0, MAX_NAMED).join(', ') + (all.length > MAX_NAMED ? ` and ${all.length - MAX_NAMED} more` : '')
+  );
+}
+
+/** Returns the note of a command on those of its containers that have a way around rules. */
+export function gapNotes(containers: readonly api.ListedContainer[], named: readonly Selector[]): string[] {
+  const gaps = containers
+    .filter(
+      (each) => each.bypasses.length > 0 && named.some((outer) => includes(outer, listedSelector(each))),
+    )
+    .map(({ name, bypasses }) => withReasons(name, bypasses));
+  return gaps.length === 0
+    ? []
+    : [
+        `rules do not hold for ${shortList(gaps)}; see \`weir ps\`, and move a bridge to weir with \`weir adopt\``,
+      ];
+}
+
+/** Returns the warning of `weir status` about enforced containers that are open. */
+export function gapWarning(
+  containers: readonly api.ListedContainer[],
+  { scopes }: Protection,
+): string | undefined {
+  const gaps = containers.flatMap((container) => {
+    const selector = listedSelector(container);
+    if (findScope(scopes, selector)?.state !== 'enforced') return [];
+    const lacksRules = DIRECTIONS.some(
+      (each) => container[each].state === 'open' && !container[each].allowsAll,
+    );
+    const reasons =
+      container.bypasses.length === 0 && lacksRules
+        ? [{ message: 'no rule selects it' }]
+        : container.bypasses.filter(({ kind }) => OPENING.has(kind));
+    return reasons.length === 0 ? [] : withReasons(selectorName(selector), reasons);
+  });
+  if (gaps.length === 0) return undefined;
+  return `enforced, but open: ${shortList(gaps)}; move a bridge to weir with \`weir adopt\`, or accept it with \`weir protect --off NAME\``;
+}

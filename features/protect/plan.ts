@@ -1,0 +1,315 @@
+/**
+ * Computes what a command of `weir protect` changes, without changing anything. Each command can be repeated: learning
+ * leaves what is enforced as it is, unless it has an end, and enforcing adds lines only for what has been learning.
+ */
+import { type api, type Steps, UserError } from '../../base/core/index.ts';
+import { networkLabel } from '../../base/identity/index.ts';
+import { type Named, namedBy } from '../../observe/index.ts';
+import { splitItem } from '../../policy/index.ts';
+import { type Seen, serviceId } from '../suggest/index.ts';
+import { INTERNET, isInternet, NOTHING } from './entries.ts';
+import { gapNotes, listedSelector } from './gaps.ts';
+import { learn } from './learn.ts';
+import type { PolicyView } from './policy-view.ts';
+import {
+  DIRECTIONS,
+  findScope,
+  groupBy,
+  includes,
+  isEverything,
+  isPassing,
+  isProtectable,
+  type Line,
+  lineKey,
+  lineView,
+  type Member,
+  projectSelector,
+  type Protection,
+  type Scope,
+  type Selector,
+  selectorKey,
+  selectorName,
+} from './protection.ts';
+
+/** What all hosts know. */
+export interface Facts {
+  now: number;
+  members: readonly Member[];
+  /** The containers on all kinds of networks. */
+  listed: readonly api.ListedContainer[];
+  /** It is empty unless the request enforces. */
+  seen: Seen;
+  /** The lines for the pings that have passed. `seen` has only what has a port. */
+  pings: readonly Line[];
+}
+
+export interface Plan {
+  protection: Protection;
+  scopes?: (Scope & { watchedSeconds?: number })[];
+  notes?: string[];
+}
+
+/** A container that runs, or that has run while it was learning. */
+interface Known extends Member {
+  selector: Selector;
+}
+
+export const timeText = (ms: number): string => new Date(ms).toISOString();
+
+/** Throws UserError PROTECT_NOT_FOUND. */
+export function* planChange(view: PolicyView, request: api.ProtectionRequest, facts: Facts): Steps<Plan> {
+  const { protection } = view;
+  const known = knownContainers(protection, facts);
+  const named = namedSelectors(request, protection, known, facts.listed);
+  const since = timeText(facts.now);
+  if (request.action === 'off') return turnOff(protection, named, since);
+  if (request.action === 'remove') return removeEntries(protection, named, request.entries ?? []);
+  const targets = listTargets(protection, named, known);
+  const others = findScope(protection.scopes, {}) === undefined && request.all === true;
+  const plan: Plan =
+    request.action === 'learn'
+      ? { protection, scopes: startLearning(protection, targets, facts.now, request.seconds) }
+      : yield* enforce(view, { targets, known }, request, facts);
+  const scopes = [
+    ...(plan.scopes ?? []),
+    ...(others ? [{ selector: {}, state: 'learning', since } as const] : []),
+  ];
+  const notes = [...(plan.notes ?? []), ...gapNotes(facts.listed, named)];
+  return {
+    scopes,
+    notes,
+    protection: { ...plan.protection, scopes: distinct([...protection.scopes, ...scopes]) },
+  };
+}
+
+function namedSelectors(
+  { all, names = [], action }: api.ProtectionRequest,
+  protection: Protection,
+  known: readonly Known[],
+  listed: Facts['listed'],
+): Selector[] {
+  // A service that is on no weir network cannot be protected, but it can be taken out of a protected project.
+  const others =
+    action === 'off'
+      ? listed.map((each) => ({ name: each.name, labels: [], selector: listedSelector(each) }))
+      : [];
+  return all === true
+    ? [{}]
+    : names.flatMap((name) => findSelectors(name, protection, [...known, ...others]));
+}
+
+/** Keeps the last one for each selector. */
+function distinct<Item extends { selector: Selector }>(items: readonly Item[]): Item[] {
+  return [...new Map(items.map((item) => [selectorKey(item.selector), item])).values()];
+}
+
+function knownContainers({ scopes }: Protection, { members, seen }: Facts): Known[] {
+  const running = members.flatMap((member) => {
+    const named = namedBy(member.name, member.labels);
+    const isSandbox = member.labels.includes('weir:only-labels=true');
+    return isProtectable(named) && !isSandbox ? { ...member, selector: named.selector } : [];
+  });
+  const isRunning = new Set(members.map(({ name, labels }) => serviceId(namedBy(name, labels))));
+  const ended = [...groupBy(seen.seen, serviceId)].flatMap(([id, connections]) => {
+    const named = connections[0]!;
+    if (isRunning.has(id) || !isProtectable(named) || isPassing(named)) return [];
+    const scope = findScope(scopes, named.selector);
+    const since = scope !== undefined && isEverything(scope.selector) ? Date.parse(scope.since) : 0;
+    return connections.some(({ lastSeen }) => lastSeen >= since) ? endedContainer(named) : [];
+  });
+  return [...running, ...ended];
+}
+
+function endedContainer({ subject, selector, networks }: Named): Known {
+  const labels = [...Object.entries(selector).map((pair) => pair.join('=')), ...networks.map(networkLabel)];
+  return { name: subject, labels, selector };
+}
+
+/**
+ * Returns what a name stands for. A project comes before a container of the same name, which usually is a part of it.
+ * @error PROTECT_NOT_FOUND `weir protect` has got a name that is no Compose project, `PROJECT/SERVICE` or container on a
+ * weir network, or an entry that is not among its rules. `weir ps` lists the containers, and `weir protect` the rules.
+ */
+export function findSelectors(
+  name: string,
+  { scopes, lines }: Protection,
+  known: readonly Known[],
+): Selector[] {
+  const all = [...scopes, ...known, ...lines.filter(({ action }) => action === 'allow')]
+    .flatMap(({ selector }) => [{ selector }, { selector: projectSelector(selector) }])
+    .filter(({ selector }) => !isEverything(selector) && selectorName(selector) === name);
+  const found = distinct(all.length > 0 ? all : known.filter((each) => each.name === name));
+  if (found.length > 0) return found.map(({ selector }) => selector);
+  throw new UserError(
+    'PROTECT_NOT_FOUND',
+    `no project or container ${JSON.stringify(name)} runs on a weir network`,
+    {
+      hint: '`weir ps` lists the containers, and `weir adopt` moves a project to weir',
+    },
+  );
+}
+
+/** Returns the scopes that a command is about. One that the user has turned off counts only if it is named itself. */
+function listTargets(
+  { scopes }: Protection,
+  named: readonly Selector[],
+  known: readonly Known[],
+): Selector[] {
+  const projects = known.map(({ selector }) => ({ selector: projectSelector(selector) }));
+  const inside = [...projects, ...scopes].filter(
+    ({ selector }) =>
+      named.some((outer) => includes(outer, selector)) && findScope(scopes, selector)?.state !== 'off',
+  );
+  return distinct([...named.map((selector) => ({ selector })), ...inside])
+    .flatMap(({ selector }) => (isEverything(selector) ? [] : [selector]))
+    .toSorted((a, b) => selectorName(a).localeCompare(selectorName(b)));
+}
+
+function startLearning(
+  { scopes }: Protection,
+  targets: readonly Selector[],
+  now: number,
+  seconds?: number,
+): Scope[] {
+  return targets.flatMap((selector): Scope | [] => {
+    const former = findScope(scopes, selector);
+    const isProtected = former !== undefined && former.state !== 'off' && !isEverything(former.selector);
+    if (isProtected && seconds === undefined) return [];
+    const since = former?.state === 'learning' ? former.since : timeText(now);
+    return {
+      selector,
+      state: 'learning',
+      since,
+      ...(seconds !== undefined && { until: timeText(now + seconds * 1000) }),
+    };
+  });
+}
+
+function* enforce(
+  view: PolicyView,
+  { targets, known }: { targets: readonly Selector[]; known: readonly Known[] },
+  { sinceSeconds, only }: Partial<api.ProtectionRequest>,
+  { now, seen, pings }: Facts,
+): Steps<Plan> {
+  const { scopes: former, lines } = view.protection;
+  const starts = new Map<Scope | undefined, number>();
+  const scopes = targets.flatMap((selector) => {
+    const { state, since = '' } = findScope(former, selector) ?? {};
+    if (state === 'enforced' && sinceSeconds === undefined) return [];
+    const ofLearning = state === 'learning' ? Date.parse(since) : 0;
+    const start = sinceSeconds === undefined ? ofLearning : now - sinceSeconds * 1000;
+    const watchedSeconds = Math.floor(Math.max(0, Math.min((now - start) / 1000, seen.coveredSeconds)));
+    const scope = { selector, state: 'enforced' as const, since: timeText(now), watchedSeconds };
+    starts.set(scope, start);
+    return scope;
+  });
+  const all = distinct<Scope>([...former, ...scopes]);
+  const sinceOf = (selector: Selector): number => starts.get(findScope(all, selector)) ?? Infinity;
+  const learned = yield* learn(seen, view, sinceOf);
+  const shown = only && new Set(only.map(ruleText));
+  const wanted = [...learned.lines, ...pings].filter((line) => shown?.has(ruleText(lineView(line))) ?? true);
+  const added = additions(
+    view,
+    wanted,
+    known.filter(({ selector }) => sinceOf(selector) < Infinity),
+  );
+  return {
+    scopes,
+    notes: [...added.notes, ...learned.notes],
+    protection: { scopes: all, lines: [...lines, ...added.lines] },
+  };
+}
+
+const ruleText = ({ subject, direction, entry }: api.ProtectedRule): string =>
+  `${subject} ${direction} ${entry}`;
+
+/** Returns the lines for these containers that are neither decided already nor the matter of other rules. */
+function additions(
+  view: PolicyView,
+  wanted: readonly Line[],
+  known: readonly Known[],
+): { lines: Line[]; notes: string[] } {
+  const [lines, notes] = [[] as Line[], [] as string[]];
+  const byService = groupBy(new Map(wanted.map((line) => [lineKey(line), line])).values(), ({ selector }) =>
+    selectorKey(selector),
+  );
+  for (const [key, replicas] of groupBy(known, ({ selector }) => selectorKey(selector)))
+    for (const direction of DIRECTIONS) {
+      const { selector } = replicas[0]!;
+      if (replicas.every((each) => view.hasOwnRules(each, direction))) {
+        notes.push(`${selectorName(selector)}: its ${direction} is left to its label or imported rule`);
+        continue;
+      }
+      const decided = new Set(view.list(selector, direction).map(({ entry }) => entry));
+      const denied = new Set(
+        view
+          .list(selector, direction)
+          .flatMap(({ action, entry }) => (action === 'deny' ? splitItem(entry).peer : [])),
+      );
+      const isOpen = ({ entry }: Line): boolean =>
+        !decided.has(entry) &&
+        !(isInternet(entry) && decided.has(INTERNET)) &&
+        !denied.has(entry.replace(/:53\/udp$/, ''));
+      const added = (byService.get(key) ?? []).filter((line) => line.direction === direction && isOpen(line));
+      lines.push(...added);
+      if (added.length + decided.size === 0)
+        lines.push({ selector, direction, action: 'allow', entry: NOTHING });
+    }
+  return { lines, notes };
+}
+
+function turnOff(protection: Protection, named: readonly Selector[], since: string): Plan {
+  const isNamed = ({ selector }: Scope | Line): boolean => named.some((outer) => includes(outer, selector));
+  const off = ({ selector }: { selector: Selector }): Scope => ({ selector, state: 'off', since });
+  const isOn = (scopes: readonly Scope[], selector: Selector): boolean =>
+    (findScope(scopes, selector)?.state ?? 'off') !== 'off';
+  const [ended, kept] = [
+    protection.scopes.filter(isNamed),
+    protection.scopes.filter((each) => !isNamed(each)),
+  ];
+  // Within a wider scope, "off" has to be recorded.
+  const exceptions = named
+    .filter((selector) => isOn(kept, selector))
+    .map((selector) =>
+      isOn(protection.scopes, selector) ? off({ selector }) : findScope(protection.scopes, selector)!,
+    );
+  return {
+    protection: {
+      scopes: distinct([...kept, ...exceptions]),
+      lines: protection.lines.filter((line) => !isNamed(line)),
+    },
+    scopes: distinct([...ended, ...exceptions])
+      .filter(({ selector }) => isOn(protection.scopes, selector))
+      .map(off),
+  };
+}
+
+function removeEntries(
+  { scopes, lines }: Protection,
+  named: readonly Selector[],
+  entries: readonly string[],
+): Plan {
+  const removed = lines.filter(
+    ({ selector, entry }) => entries.includes(entry) && named.some((outer) => includes(outer, selector)),
+  );
+  const missing = entries.find((entry) => !removed.some((line) => line.entry === entry));
+  if (missing === undefined)
+    return { protection: { scopes, lines: lines.filter((line) => !removed.includes(line)) } };
+  throw new UserError('PROTECT_NOT_FOUND', `no rule has the entry ${JSON.stringify(missing)}`, {
+    hint: 'write it as `weir protect` shows it',
+  });
+}
+
+export function isDue({ until }: Line | Scope, now: number): boolean {
+  return until !== undefined && Date.parse(until) <= now;
+}
+
+/** Returns the change that the time demands: learning with an end is enforced, and decisions with an end are removed. */
+export function* planExpiry(view: PolicyView, facts: Facts): Steps<Plan> {
+  const targets = view.protection.scopes
+    .filter((scope) => isDue(scope, facts.now))
+    .map(({ selector }) => selector);
+  const plan = yield* enforce(view, { targets, known: knownContainers(view.protection, facts) }, {}, facts);
+  const lines = plan.protection.lines.filter((line) => !isDue(line, facts.now));
+  return { ...plan, protection: { ...plan.protection, lines } };
+}

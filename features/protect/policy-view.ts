@@ -1,0 +1,97 @@
+/**
+ * One revision of the policy, as `weir protect` and `weir review` ask about it: whose rules decide on a direction of a
+ * container, and whether they allow a connection. It needs only labels, so the container may run on any host, or not at all.
+ */
+import { FIRST_ENDPOINT_IDENTITY, NAME_LABEL } from '../../base/identity/index.ts';
+import {
+  compile,
+  type CompiledRule,
+  type Direction,
+  isProtectRule,
+  labelValues,
+  type PolicyContext,
+  type Rule,
+  RuleIndex,
+  trace,
+  type TraceQuery,
+  type TraceResult,
+  withDeniedNames,
+} from '../../policy/index.ts';
+import { groupBy, type Line, listKey, type Member, type Protection, type Selector } from './protection.ts';
+import { readProtection } from './stored-rules.ts';
+
+export interface ViewSources {
+  /** Returns the rules that a container has from its labels and networks. */
+  rulesOf: (labels: readonly string[]) => Rule[];
+  context: PolicyContext;
+}
+
+/** Returns a container's labels with its name, which its identity has only once a rule uses it. */
+export function labelsWithName({ name, labels }: Member): string[] {
+  return [...new Set([...labels, `${NAME_LABEL}=${name}`])];
+}
+
+export class PolicyView {
+  readonly protection: Protection;
+  /** The IDs of the review's entries that the user has denied. */
+  readonly dismissed: ReadonlySet<string | undefined>;
+  readonly #rules: readonly Rule[];
+  readonly #lists: Map<string, Line[]>;
+  readonly #sources: ViewSources;
+  #index: RuleIndex | undefined;
+
+  constructor(rules: readonly Rule[], sources: ViewSources) {
+    this.#rules = rules;
+    this.#sources = sources;
+    this.protection = readProtection(rules);
+    const { lines } = this.protection;
+    this.#lists = groupBy(lines, listKey);
+    this.dismissed = new Set(
+      lines.filter(({ action }) => action === 'deny' || action === 'ignore').map((line) => line.decision),
+    );
+  }
+
+  list(selector: Selector, direction: Direction): readonly Line[] {
+    return this.#lists.get(listKey({ selector, direction })) ?? [];
+  }
+
+  /**
+   * Whether a label or an imported rule lists what a direction allows. `weir protect` then adds nothing, because allows add
+   * up. Rules that can only restrict, such as those of an image, do not count.
+   */
+  hasOwnRules(member: Member, direction: Direction): boolean {
+    return this.#selecting(labelsWithName(member)).some(
+      ({ rule, enforces }) =>
+        enforces[direction] &&
+        (rule.layer ?? rule.addition) === undefined &&
+        !isProtectRule(rule) &&
+        labelValues(rule.labels ?? [], 'weir:cut').length === 0,
+    );
+  }
+
+  /** Returns a text that changes when the rules in a container's labels do. */
+  declaredText(labels: readonly string[]): string {
+    return this.#sources
+      .rulesOf(labels)
+      .flatMap((rule) => rule.labels ?? [])
+      .join();
+  }
+
+  /** Returns the verdict of one side. */
+  trace(query: TraceQuery, side: Direction): TraceResult {
+    const { context } = this.#sources;
+    const rules = this.#selecting(side === 'egress' ? query.source : query.destination).map(
+      ({ rule }) => rule,
+    );
+    return trace(compile(rules, context.cluster?.()), { ...query, side }, context);
+  }
+
+  #selecting(labels: readonly string[]): CompiledRule[] {
+    const cluster = this.#sources.context.cluster?.();
+    this.#index ??= RuleIndex.of(compile(withDeniedNames(this.#rules), cluster).rules);
+    return [
+      ...this.#index.selecting({ id: FIRST_ENDPOINT_IDENTITY, labels }),
+      ...compile(this.#sources.rulesOf(labels), cluster).rules,
+    ];
+  }
+}

@@ -1,0 +1,113 @@
+/**
+ * The state of `weir protect`: which containers learn or are restricted, and what each may do.
+ *
+ * Everything is keyed by a "selector", the labels that its containers have. That of a service contains that of its project,
+ * and the empty one stands for all containers. The most specific scope decides. For example, with the scopes `*` (learning),
+ * `shop` (enforced) and `shop/vpn` (off), a new service of shop is restricted, and a new project learns.
+ */
+import type { api } from '../../base/core/index.ts';
+import { NAME_LABEL } from '../../base/identity/index.ts';
+import { isGeneratedName, isPod, type Named } from '../../observe/index.ts';
+import { type Direction, PROJECT_LABEL, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
+
+export type Selector = Readonly<Record<string, string>>;
+
+export interface Scope extends Omit<api.ProtectedScope, 'name' | 'watchedSeconds'> {
+  selector: Selector;
+}
+
+/** One line in the list of a service or container, such as "allow db@shop:5432/tcp". */
+export interface Line extends Omit<api.ProtectedRule, 'subject'> {
+  selector: Selector;
+}
+
+export interface Protection {
+  scopes: readonly Scope[];
+  lines: readonly Line[];
+}
+
+/** A running container with its identity labels. */
+export interface Member {
+  name: string;
+  labels: readonly string[];
+}
+
+export const DIRECTIONS: readonly Direction[] = ['ingress', 'egress'];
+const PROJECT_KEYS = [PROJECT_LABEL, STACK_LABEL];
+const NAME_KEYS = [...PROJECT_KEYS, ...SERVICE_LABELS, NAME_LABEL];
+
+/** Returns `shop`, `shop/web`, a container's name, or `*`. */
+export function selectorName(selector: Selector): string {
+  return NAME_KEYS.flatMap((key) => selector[key] ?? []).join('/') || '*';
+}
+
+export function selectorKey(selector: Selector): string {
+  return JSON.stringify(selector, Object.keys(selector).toSorted());
+}
+
+export function includes(outer: Selector, inner: Selector): boolean {
+  return Object.keys(outer).every((key) => inner[key] === outer[key]);
+}
+
+export function isEverything(selector: Selector): boolean {
+  return Object.keys(selector).length === 0;
+}
+
+/** Returns the selector of a service's project. Any other selector is returned as it is. */
+export function projectSelector(selector: Selector): Selector {
+  const key = PROJECT_KEYS.find((each) => each in selector);
+  return key === undefined ? selector : { [key]: selector[key]! };
+}
+
+export function findScope(scopes: readonly Scope[], selector: Selector): Scope | undefined {
+  const size = (scope: Scope): number => Object.keys(scope.selector).length;
+  return scopes
+    .filter((scope) => includes(scope.selector, selector))
+    .toSorted((a, b) => size(b) - size(a))[0];
+}
+
+/** Whether an entry can name a container. A service label that is written by hand could contain a second entry. */
+export function hasPlainName(named: Named): boolean {
+  return isPod(named) || Object.values(named.selector).every((value) => /^[-\w.]+$/.test(value));
+}
+
+/** Whether rules can be kept for a container. Pods have NetworkPolicies, and other clusters have their own rules. */
+export function isProtectable(named: Named): boolean {
+  return hasPlainName(named) && named.cluster === undefined && !isPod(named);
+}
+
+/** Whether Docker has generated a container's name, so that its next run will have another. */
+export function isPassing({ isService, subject }: Named): boolean {
+  return !isService && isGeneratedName(subject);
+}
+
+export function containerState({ scopes }: Protection, named: Named): Scope['state'] {
+  const scope = isProtectable(named) ? findScope(scopes, named.selector) : undefined;
+  return scope === undefined || (isEverything(scope.selector) && isPassing(named)) ? 'off' : scope.state;
+}
+
+/** Returns what is the same for all lines of one list. */
+export function listKey({ selector, direction }: Pick<Line, 'selector' | 'direction'>): string {
+  return `${selectorKey(selector)} ${direction}`;
+}
+
+export function lineKey(line: Line): string {
+  return `${listKey(line)} ${line.entry}`;
+}
+
+export function groupBy<Item>(items: Iterable<Item>, keyOf: (item: Item) => string): Map<string, Item[]> {
+  const groups = new Map<string, Item[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    if (groups.get(key)?.push(item) === undefined) groups.set(key, [item]);
+  }
+  return groups;
+}
+
+export function scopeView({ selector, ...scope }: Scope): api.ProtectedScope {
+  return { name: selectorName(selector), ...scope };
+}
+
+export function lineView({ selector, ...line }: Line): api.ProtectedRule {
+  return { subject: selectorName(selector), ...line };
+}

@@ -1,0 +1,231 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { api } from '../../base/core/index.ts';
+import { namedBy } from '../../observe/index.ts';
+import { serviceId } from '../suggest/index.ts';
+import { gapWarning } from './gaps.ts';
+import { DB_OUT, DB_WEB, enforcedSite, manyServers, Site, WEB_API, WEB_DB } from './site.test-support.ts';
+
+const importText = (site: Site, text: string, replaceAll = false) =>
+  site.policy.import([{ name: 'f', text }], { replaceAll });
+const entriesOf = (site: Site, name: string) => site.protector.get([name]).rules.map(({ entry }) => entry);
+
+test('enforcing allows what was seen since learning began, and nothing else', async () => {
+  const site = new Site(['shop/web', 'shop/db', 'blog/db', 'single']);
+  site.expect([DB_OUT]);
+  const used = [WEB_DB, WEB_API, 'single shop/web 80', '203.0.113.5 shop/web 80'];
+  await enforcedSite(used, site);
+  site.expect(used, [
+    DB_OUT,
+    DB_WEB,
+    'shop/web shop/db 22',
+    'shop/web blog/db 5432',
+    'shop/web ads.example 443',
+    'single 10.0.0.1 80',
+  ]);
+  await site.protect('enforce', { sinceSeconds: 60 });
+  site.expect([DB_OUT]);
+});
+
+test('a dry run tells how long it has watched, and what passes after it is not added', async () => {
+  const site = new Site(['shop/web', 'shop/db']);
+  await site.protect('learn');
+  site.expect([WEB_DB]);
+  site.now += 59_000;
+  const plan = await site.protect('enforce', { dryRun: true });
+  assert.equal(plan.scopes[0]?.watchedSeconds, 60);
+  site.expect([DB_OUT]);
+  await site.protect('enforce', { only: plan.added });
+  site.expect([WEB_DB], [DB_OUT]);
+});
+
+test('a repeated command makes no revision, and learning does not open what is enforced', async () => {
+  const site = await enforcedSite();
+  const { revision } = site.policy;
+  for (const action of ['learn', 'enforce'] as const)
+    assert.equal((await site.protect(action)).revision, revision);
+  await site.protect('learn', { names: ['shop/db'] });
+  site.expect([WEB_DB], [DB_OUT]);
+});
+
+test('the rules outlast another image, the label of an image, and an import that replaces all', async () => {
+  const site = await enforcedSite();
+  site.run('shop/db', 'container:version=2', 'weir:image-egress=all');
+  await importText(site, '[{endpointSelector: {matchLabels: {a: b}}, ingress: [{}]}]', true);
+  site.expect([WEB_DB], [DB_OUT]);
+});
+
+test('a label that comes later decides alone on its direction', async () => {
+  const site = await enforcedSite();
+  site.run('shop/web', 'container:weir.egress=ads.example:443');
+  site.expect(['shop/web ads.example 443'], [WEB_DB, WEB_API, '203.0.113.5 shop/web 80']);
+});
+
+test('a label does not lift the protection where labels are off or can only restrict', async () => {
+  for (const mode of ['off', 'narrow'] as const) {
+    const site = await enforcedSite([WEB_DB], new Site(['shop/web', 'shop/db'], mode));
+    site.run('shop/db', 'container:weir.egress=all');
+    site.expect([WEB_DB], [DB_OUT]);
+  }
+});
+
+test('learning suspends no rule, and copies no allow of an imported one', async () => {
+  const site = new Site(['shop/web', 'shop/db']);
+  const rule = (egress: string) =>
+    `[{labels: [db], endpointSelector: {matchLabels: {com.docker.compose.service: db}}, egress: [${egress}]}]`;
+  await importText(site, rule('{toEntities: [world]}'));
+  await site.protect('learn');
+  site.expect([DB_OUT], [DB_WEB]);
+  assert.match((await site.protect('enforce')).notes.join(), /shop\/db: its egress is left to/);
+  await importText(site, rule('{}'));
+  site.expect([], [DB_OUT]);
+});
+
+test('a new service of an enforced project is denied and reported, and a new project learns', async () => {
+  const site = await enforcedSite();
+  for (const name of ['shop/worker', 'blog/web', 'eager_turing']) site.run(name);
+  assert.deepEqual(await site.open(), ['denied shop/worker (new service)']);
+  await site.decide('deny', 'denied shop/worker (new service)');
+  site.expect(['blog/web api.example 443', 'eager_turing api.example 443'], ['shop/worker api.example 443']);
+  assert.deepEqual(await site.open(), [
+    'denied shop/worker api.example 443/tcp',
+    'new blog/web api.example 443/tcp',
+  ]);
+  await site.protect('enforce');
+  site.expect(['blog/web api.example 443'], ['blog/web ads.example 443']);
+});
+
+test('a job that has ended gets its rules too', async () => {
+  const site = new Site(['shop/db', 'shop/backup']);
+  await site.protect('learn');
+  site.expect(['shop/backup shop/db 5432']);
+  site.members.delete('shop/backup');
+  await site.protect('enforce');
+  site.run('shop/backup');
+  site.expect(['shop/backup shop/db 5432'], ['shop/backup shop/db 22']);
+});
+
+test('learning again only adds, leaves out what was denied, and ends by itself', async () => {
+  const site = await enforcedSite();
+  site.connect(DB_OUT);
+  await site.decide('deny', 'denied shop/db 203.0.113.9 443/tcp');
+  await site.protect('learn', { names: ['shop'], seconds: 60 });
+  await site.protector.expire();
+  site.expect([DB_WEB, 'shop/web new.example 443'], [DB_OUT]);
+  site.now = site.protector.nextEnd;
+  await site.protector.expire();
+  site.expect([WEB_DB, WEB_API, DB_WEB, 'shop/web new.example 443'], [DB_OUT, 'shop/web ads.example 443']);
+});
+
+test('learning ends in time although another host does not answer', async () => {
+  const site = await enforcedSite();
+  await site.protect('learn', { seconds: 60 });
+  site.hosts.set('dead', () => Promise.reject(new Error('no answer')));
+  site.now += 60_000;
+  assert.deepEqual((await site.protector.expire()).notes, ['no answer']);
+  site.expect([WEB_DB], [DB_OUT]);
+});
+
+test('nothing is protected while a host has an earlier release', async () => {
+  const site = new Site(['shop/web']);
+  site.hosts.set('old', async () => undefined);
+  await assert.rejects(site.protect('learn'), /old cannot enforce/);
+});
+
+test('a client of very many servers gets the internet, but of the LAN only what it has used', async () => {
+  const site = await enforcedSite(
+    [...manyServers('torrent', 51), 'torrent nas.lan 445'],
+    new Site(['torrent']),
+  );
+  assert.deepEqual(entriesOf(site, 'torrent'), ['none', 'internet', 'world:53', '192.168.1.9:445/tcp']);
+  const passing = ['torrent 198.51.100.77 1', 'torrent 2001:db8:2::1 1', 'torrent nas.lan 445'];
+  const denied = [
+    'torrent nas.lan 22',
+    'torrent 10.1.1.1 80',
+    'torrent fd00::1 80',
+    'torrent 2001:db8:1::5 80',
+  ];
+  site.expect(passing, denied);
+  site.run(
+    'torrent',
+    `container:weir.egress=${site.protector.export().containers[0]!.labels['weir.egress']}`,
+  );
+  site.expect(passing, denied);
+});
+
+test('a name that was only looked up stays resolvable, and a client of its own DNS servers gets no names', async () => {
+  const site = new Site(['mail', 'hole']);
+  const lookup = (name: string, text: string) => ({
+    client: serviceId(namedBy(name, [])),
+    text,
+    lastSeen: Infinity,
+  });
+  site.lookups.push(lookup('mail', 'mx.example'), { ...lookup('hole', '198.51.100.53'), isServer: true });
+  await enforcedSite(['mail api.example 443', 'hole lists.example 443'], site);
+  assert.deepEqual(entriesOf(site, 'mail'), ['none', 'mx.example:53/udp', 'api.example:443/tcp']);
+  assert.deepEqual(entriesOf(site, 'hole'), ['none', 'internet:443/tcp', 'world:53']);
+});
+
+test('--off opens one service of a project, and --all leaves it so', async () => {
+  const site = await enforcedSite();
+  await site.protect('off', { names: ['shop-db-1'] });
+  await site.protect('enforce');
+  site.expect([DB_OUT, WEB_DB], ['shop/web ads.example 443', DB_WEB]);
+  await site.protect('off');
+  assert.deepEqual(site.policy.rules, []);
+});
+
+test('an entry can be removed, and an unknown name or entry changes nothing', async () => {
+  const site = await enforcedSite();
+  const entries = ['api.example:443/tcp'];
+  await assert.rejects(site.protect('off', { names: ['shop', 'shpo'] }), { code: 'PROTECT_NOT_FOUND' });
+  await assert.rejects(site.protect('remove', { names: ['shop/db'], entries }), {
+    code: 'PROTECT_NOT_FOUND',
+  });
+  await site.protect('remove', { names: ['shop'], entries });
+  site.expect([WEB_DB], [WEB_API]);
+});
+
+test('exported labels and an exported policy give the same verdicts on another host', async () => {
+  const { containers, rules } = (await enforcedSite()).protector.export(['shop']);
+  const [labelled, imported] = [new Site([]), new Site(['shop/web', 'shop/db'])];
+  for (const { name, project, labels } of containers)
+    labelled.run(
+      `${project}/${name}`,
+      ...Object.entries(labels).map((pair) => `container:${pair.join('=')}`),
+    );
+  await importText(imported, JSON.stringify(rules));
+  for (const site of [labelled, imported]) site.expect([WEB_DB, WEB_API], [DB_WEB, DB_OUT]);
+});
+
+test('a service on a bridge gets a note, and a warning until it is taken out of its enforced project', async () => {
+  const site = await enforcedSite();
+  const open = { state: 'open', denials: 0 };
+  const bypasses = [{ kind: 'other-network', message: 'on bridge' }];
+  site.listed.push({
+    name: 'shop-old-1',
+    project: 'shop',
+    service: 'old',
+    bypasses,
+    ingress: open,
+    egress: open,
+  } as api.ListedContainer);
+  const warning = () => gapWarning(site.listed, site.protector.view().protection);
+  assert.match(
+    (await site.protect('enforce')).notes.join(),
+    /rules do not hold for shop-old-1 \(on bridge\)/,
+  );
+  assert.match(warning() ?? '', /shop\/old \(on bridge\)/);
+  await site.protect('off', { names: ['shop/old'] });
+  assert.equal(warning(), undefined);
+});
+
+test('every name that Docker allows can be protected, and no name adds a peer', async () => {
+  const [long, odd] = [`${'a'.repeat(70)}_`, 'shop/x,world'];
+  const site = await enforcedSite(
+    [`${long} shop/_db 80`, `${long} ${odd} 443`],
+    new Site([long, 'shop/_db', odd]),
+  );
+  site.expect([`${long} shop/_db 80`], [`${long} 203.0.113.9 443`, `${long} ${odd} 443`]);
+  await assert.rejects(site.decide('allow', `denied ${long} ${odd} 443/tcp`), /no rule can name/);
+});

@@ -1,0 +1,260 @@
+/**
+ * Does the agent's work for `weir protect` and `weir review`: it asks all hosts what they have seen, computes a plan, and
+ * writes that as one revision of the policy. The plan is computed again if another host has changed the policy meanwhile.
+ */
+import { type api, describeError, HostError, inTurns, isSameJson } from '../../base/core/index.ts';
+import type { Questions } from '../../cluster/index.ts';
+import type { PolicyRepository } from '../../network/index.ts';
+import { namedBy } from '../../observe/index.ts';
+import { isProtectRule, type Rule, withDeniedNames } from '../../policy/index.ts';
+import type { Seen } from '../suggest/index.ts';
+import { exportLabels } from './export.ts';
+import { type Facts, findSelectors, isDue, type Plan, planChange, planExpiry } from './plan.ts';
+import { PolicyView, type ViewSources } from './policy-view.ts';
+import {
+  findScope,
+  includes,
+  type Line,
+  lineView,
+  listKey,
+  type Member,
+  type Protection,
+  scopeView,
+} from './protection.ts';
+import { findChoices } from './review/choices.ts';
+import { entryViews, mergeEntries, planDecision, withOneForScanners } from './review/decisions.ts';
+import { OpenEntries, type OpenEntry } from './review/open-entries.ts';
+import { lineText, type Surroundings, withProtection } from './stored-rules.ts';
+
+const QUESTION = 'review';
+const ANSWER_MS = 2_000;
+const NOTHING_SEEN: Seen = {
+  seen: [],
+  running: [],
+  lookups: [],
+  hasEarlierRelease: false,
+  coveredSeconds: 0,
+};
+
+export interface ProtectorSources extends ViewSources {
+  policy: PolicyRepository;
+  questions: Pick<Questions, 'others' | 'handle' | 'askIfKnown'>;
+  members(): Member[];
+  listContainers(): Promise<api.ListedContainer[]>;
+  collectSeen(seconds: number): Promise<Seen>;
+  surroundings(): Surroundings;
+  /** Rejects if this host cannot enforce the rules. Otherwise it adds the container names that they use to identities. */
+  prepare(rules: readonly Rule[]): Promise<void>;
+  historySeconds: number;
+  now(): number;
+}
+
+interface Report {
+  entries: OpenEntry[];
+  members: Member[];
+}
+
+interface Reports extends Report {
+  unavailable: api.UnavailableHost[];
+  /** The hosts whose release has no `weir protect`. */
+  earlier: string[];
+}
+
+export class Protector {
+  readonly entries: OpenEntries;
+  readonly #sources: ProtectorSources;
+  readonly #views = new WeakMap<readonly Rule[], PolicyView>();
+
+  constructor(sources: ProtectorSources) {
+    this.#sources = sources;
+    this.entries = new OpenEntries({
+      view: () => this.view(),
+      revision: () => sources.policy.revision,
+      members: () => sources.members(),
+      keepMs: sources.historySeconds * 1000,
+    });
+    sources.questions.handle(QUESTION, () => this.report());
+  }
+
+  view(rules = this.#sources.policy.rules): PolicyView {
+    if (!this.#views.has(rules)) this.#views.set(rules, new PolicyView(rules, this.#sources));
+    return this.#views.get(rules)!;
+  }
+
+  /** Returns the open entries and the containers of this host. */
+  async report(): Promise<Report> {
+    await inTurns(this.entries.update(this.#sources.now()));
+    return { entries: this.entries.list(), members: this.#sources.members() };
+  }
+
+  get(names?: readonly string[]): api.Protection {
+    const { scopes, lines } = this.#select(names);
+    return { scopes: scopes.map(scopeView), rules: lines.map(lineView) };
+  }
+
+  export(names?: readonly string[]): api.ProtectionExport {
+    const [protection, surroundings] = [this.#select(names), this.#sources.surroundings()];
+    const rules = withProtection([], protection, surroundings).map((rule) => ({ ...rule }));
+    return { ...exportLabels(protection, surroundings.internet), rules };
+  }
+
+  /** Rejects with UserError PROTECT_NOT_FOUND, or with HostError CLUSTER_UNREACHABLE. */
+  async change(request: api.ProtectionRequest): Promise<api.ProtectionChange> {
+    const [reports, listed] = await Promise.all([this.#reports(), this.#sources.listContainers()]);
+    if (request.action !== 'off') requireRelease(reports);
+    const seen =
+      request.action === 'enforce'
+        ? await this.#sources.collectSeen(this.#sources.historySeconds)
+        : NOTHING_SEEN;
+    const facts = { ...this.#facts(reports, seen), listed };
+    const result = await this.#apply((view) => inTurns(planChange(view, request, facts)), request.dryRun);
+    const absent = reports.unavailable.map(
+      ({ node }) => `host ${node} does not answer, so its containers and connections are not included`,
+    );
+    return { ...result, notes: [...result.notes, ...absent] };
+  }
+
+  async review(listsOutside = false): Promise<api.Review> {
+    const { entries, unavailable } = await this.#reports();
+    return {
+      entries: await inTurns(entryViews(this.view(), listsOutside ? entries : withOneForScanners(entries))),
+      unavailable,
+    };
+  }
+
+  /** Rejects with UserError REVIEW_REFUSED, or with HostError CLUSTER_UNREACHABLE. */
+  async decide(request: api.ReviewDecision): Promise<api.ProtectionChange> {
+    const reports = await this.#reports();
+    requireRelease(reports);
+    return this.#apply(async (view, rules) =>
+      planDecision(view, request, {
+        now: this.#sources.now(),
+        entries: reports.entries,
+        preview: (protection) => this.view(withProtection(rules, protection, this.#sources.surroundings())),
+      }),
+    );
+  }
+
+  /** The time at which the next learning or decision ends; Infinity if none does. */
+  get nextEnd(): number {
+    const { scopes, lines } = this.view().protection;
+    return [...scopes, ...lines].reduce(
+      (first, { until = '' }) => Math.min(first, Date.parse(until) || Infinity),
+      Infinity,
+    );
+  }
+
+  /** Ends what is due. If a host does not answer, learning still ends, without what it has seen. */
+  async expire(): Promise<api.ProtectionChange> {
+    const notes: string[] = [];
+    const now = this.#sources.now();
+    const learns = this.view().protection.scopes.some((scope) => isDue(scope, now));
+    const seen =
+      learns &&
+      (await this.#sources
+        .collectSeen(this.#sources.historySeconds)
+        .catch((error: unknown) => void notes.push(describeError(error))));
+    const facts = {
+      ...this.#facts(learns ? await this.#reports() : { entries: [], members: [] }, seen || NOTHING_SEEN),
+      now,
+    };
+    return { ...(await this.#apply((view) => inTurns(planExpiry(view, facts)))), notes };
+  }
+
+  #select(names: readonly string[] = []): Protection {
+    const { protection } = this.view();
+    if (names.length === 0) return protection;
+    const known = this.#sources
+      .members()
+      .map((each) => ({ ...each, selector: namedBy(each.name, each.labels).selector }));
+    const named = names.flatMap((name) => findSelectors(name, protection, known));
+    const isNamed = ({ selector }: Pick<Line, 'selector'>): boolean =>
+      named.some((outer) => includes(outer, selector));
+    const inherited = named.flatMap((selector) => {
+      const scope = findScope(protection.scopes, selector);
+      return scope === undefined || isNamed(scope) ? [] : { ...scope, selector };
+    });
+    return {
+      scopes: [...inherited, ...protection.scopes.filter(isNamed)],
+      lines: protection.lines.filter(isNamed),
+    };
+  }
+
+  #facts({ entries, members }: Report, seen: Seen): Facts {
+    const pings = entries.filter(({ kind, port }) => kind === 'new' && port === 'icmp');
+    return {
+      now: this.#sources.now(),
+      members,
+      seen,
+      listed: [],
+      pings: pings.flatMap((each) => findChoices(this.view(), each).allow),
+    };
+  }
+
+  async #reports(): Promise<Reports> {
+    const { questions } = this.#sources;
+    const [unavailable, earlier] = [[] as api.UnavailableHost[], [] as string[]];
+    const ask = async (node: string): Promise<Report[]> => {
+      try {
+        const answer = await questions.askIfKnown(node, QUESTION, {}, ANSWER_MS);
+        if (answer !== undefined) return [answer as Report];
+        earlier.push(node);
+        unavailable.push({ node, reason: 'it has an older version of weir' });
+      } catch (error) {
+        unavailable.push({ node, reason: describeError(error) });
+      }
+      return [];
+    };
+    const all = (await Promise.all([this.report(), ...questions.others.map(ask)])).flat();
+    const { dismissed } = this.view();
+    const entries = mergeEntries(all.flatMap((each) => each.entries)).filter(({ id }) => !dismissed.has(id));
+    return { entries, members: all.flatMap(({ members }) => members), unavailable, earlier };
+  }
+
+  async #apply(
+    plan: (view: PolicyView, rules: readonly Rule[]) => Promise<Plan>,
+    isDry = false,
+  ): Promise<api.ProtectionChange> {
+    const { policy } = this.#sources;
+    if (isDry)
+      return { revision: policy.revision, ...describe(this.view(), await plan(this.view(), policy.rules)) };
+    let change: Omit<api.ProtectionChange, 'revision'> | undefined;
+    const { revision } = await policy.update(async (current) => {
+      const view = this.view(current.rules);
+      const planned = await plan(view, current.rules);
+      change = describe(view, planned);
+      const rules = withProtection(current.rules, planned.protection, this.#sources.surroundings());
+      const own = rules.filter(isProtectRule);
+      if (isSameJson(own, current.rules.filter(isProtectRule))) return undefined;
+      await policy.pending.requireNone(current);
+      await this.#sources.prepare(withDeniedNames(own));
+      return { revision: current.revision + 1, rules };
+    });
+    return { revision, ...change! };
+  }
+}
+
+function describe(
+  before: PolicyView,
+  { protection, scopes = [], notes = [] }: Plan,
+): Omit<api.ProtectionChange, 'revision'> {
+  const text = (line: Line): string => `${listKey(line)} ${lineText(line)}`;
+  const lacking = ({ lines }: Protection, others: Protection): api.ProtectedRule[] => {
+    const present = new Set(others.lines.map(text));
+    return lines.filter((line) => !present.has(text(line))).map(lineView);
+  };
+  const [added, removed] = [lacking(protection, before.protection), lacking(before.protection, protection)];
+  return { scopes: scopes.map(scopeView), added, removed, notes };
+}
+
+/** An earlier release would refuse these rules, and with them every later change of the policy. */
+function requireRelease({ earlier }: Reports): void {
+  if (earlier.length > 0)
+    throw new HostError(
+      'CLUSTER_UNREACHABLE',
+      `${earlier.join(', ')} cannot enforce the rules of weir protect`,
+      {
+        hint: 'upgrade weir on all hosts first',
+      },
+    );
+}

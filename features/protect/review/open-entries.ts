@@ -1,0 +1,181 @@
+/**
+ * This host's open entries of `weir review`. An entry begins with a flow, and ends when the rules have an answer to it,
+ * whoever has changed them. Decisions are part of the policy, so this table has only what is open, and is bounded.
+ */
+import { type api, Listeners, type Steps } from '../../../base/core/index.ts';
+import { assembleFlow, type FlowKind, namedBy, type Occurrence } from '../../../observe/index.ts';
+import type { PolicyView } from '../policy-view.ts';
+import { type Member, selectorKey } from '../protection.ts';
+import { isUndecided, newcomerLines } from './choices.ts';
+import { containerAt, fold, newcomerSighting, type Sighting, sightingKind, toSighting } from './sighting.ts';
+
+/**
+ * @limit policy | open entries of `weir review` for one client on one host, new and denied ones each | Further ones are
+ * folded into one entry for the internet, and one for other servers.
+ */
+const MAX_OF_CLIENT = 50;
+/** @limit policy | open entries of `weir review` on one host, new and denied ones each | Further ones are folded into one. */
+const MAX_ENTRIES = 1_000;
+
+export interface OpenEntry extends Sighting {
+  firstSeen: number;
+  lastSeen: number;
+  count: number;
+}
+
+export interface EntrySources {
+  view(): PolicyView;
+  revision(): number;
+  /** Returns the containers of this host. */
+  members(): Member[];
+  /** For how long an entry stays without a further flow. */
+  keepMs: number;
+}
+
+export class OpenEntries {
+  readonly onAdded = new Listeners<[entry: OpenEntry]>();
+  /** The number of entries that were added or removed so far, and that of flows. */
+  readonly changes = { entries: 0, flows: 0 };
+  readonly #sources: EntrySources;
+  readonly #entries = new Map<string, OpenEntry>();
+  /** The number of entries for each kind, and for each kind and client. */
+  readonly #sizes = new Map<string, number>();
+  /** The rules under which each entry is known to be open. A trace cannot overrule a real denial under the same rules. */
+  readonly #openUnder = new WeakMap<OpenEntry, string>();
+  /** The entry for each kind of flow, which thousands of flows a second can share. */
+  #ofKind = new WeakMap<FlowKind, OpenEntry | undefined>();
+  #view: PolicyView | undefined;
+  #isLearning = false;
+
+  constructor(sources: EntrySources) {
+    this.#sources = sources;
+  }
+
+  /** Whether nothing is protected, and nothing is open. */
+  get isUnused(): boolean {
+    return this.#entries.size + this.#sources.view().protection.scopes.length === 0;
+  }
+
+  list(): OpenEntry[] {
+    return [...this.#entries.values()];
+  }
+
+  restore(entries: readonly OpenEntry[]): void {
+    for (const entry of entries) this.#insert(entry);
+  }
+
+  addFlow(flow: FlowKind, occurrence: Occurrence): void {
+    const kind = sightingKind(flow);
+    if (kind === undefined) return;
+    const view = this.#currentView();
+    if (kind === 'new' && !this.#isLearning) return;
+    const time = Number(occurrence.time / 1_000_000n);
+    if (!this.#ofKind.has(flow)) {
+      const sighting = toSighting(assembleFlow(flow, occurrence), kind);
+      const found = sighting && this.#find(view, sighting, time);
+      this.#ofKind.set(flow, found);
+    }
+    const entry = this.#ofKind.get(flow);
+    if (entry === undefined) return;
+    entry.lastSeen = Math.max(entry.lastSeen, time);
+    entry.count++;
+    this.changes.flows++;
+  }
+
+  /** Removes the entries that are decided, allowed by now, or old. Adds one for each new service of an enforced project. */
+  *update(now: number): Steps<void> {
+    if (this.isUnused) return;
+    const members = this.#sources.members();
+    const running = new Map(
+      members.map((each) => [selectorKey(namedBy(each.name, each.labels).selector), each.labels]),
+    );
+    for (const entry of this.#entries.values()) {
+      const view = this.#currentView();
+      if (entry.flow !== undefined) entry.flow = withLabels(entry.flow, running);
+      const rules = this.#rulesText(view, entry, this.#sources.revision());
+      const isGone = entry.newcomer
+        ? !members.some(({ name }) => name === entry.newcomer?.name)
+        : now - entry.lastSeen > this.#sources.keepMs;
+      if (isGone || (this.#openUnder.get(entry) !== rules && !isUndecided(view, entry))) this.#remove(entry);
+      this.#openUnder.set(entry, rules);
+      yield;
+    }
+    const view = this.#currentView();
+    for (const member of members)
+      if (newcomerLines(view, member).length > 0) this.#find(view, newcomerSighting(member), now);
+  }
+
+  #currentView(): PolicyView {
+    const view = this.#sources.view();
+    if (view === this.#view) return view;
+    this.#ofKind = new WeakMap();
+    this.#isLearning = view.protection.scopes.some(({ state }) => state === 'learning');
+    return (this.#view = view);
+  }
+
+  #rulesText(view: PolicyView, { flow }: Sighting, revision: number): string {
+    return [
+      revision,
+      ...(flow ? [flow.source, flow.destination] : []).map(({ labels }) => view.declaredText(labels)),
+    ].join();
+  }
+
+  /** Returns the entry that counts a sighting, and adds it if need be. Returns undefined if none has to. */
+  #find(view: PolicyView, sighting: Sighting, now: number): OpenEntry | undefined {
+    const { id, kind, flow } = sighting;
+    if (view.dismissed.has(id)) return undefined;
+    const known = this.#entries.get(id);
+    if (known?.kind === kind) return known;
+    // The proxy can still deny a connection that the datapath has allowed.
+    if (known?.kind === 'denied') return undefined;
+    const isCertain = kind === 'denied' && flow?.policyRevision === this.#sources.revision();
+    if (!isCertain && !isUndecided(view, sighting)) return undefined;
+    if (known !== undefined) this.#remove(known);
+    const folded = this.#fold(sighting);
+    if (folded !== undefined) return this.#find(view, folded, now);
+    const entry = { ...sighting, firstSeen: now, lastSeen: now, count: 0 };
+    this.#insert(entry);
+    this.#openUnder.set(entry, this.#rulesText(view, entry, this.#sources.revision()));
+    this.onAdded.emit(entry);
+    return entry;
+  }
+
+  #fold(sighting: Sighting): Sighting | undefined {
+    if (sighting.isFolded || sighting.newcomer) return undefined;
+    const [ofKind = 0, ofClient = 0] = sizeKeys(sighting).map((key) => this.#sizes.get(key));
+    if (ofClient >= MAX_OF_CLIENT) return fold(sighting, 'this');
+    return ofKind >= MAX_ENTRIES ? fold(sighting, 'all') : undefined;
+  }
+
+  #insert(entry: OpenEntry): void {
+    this.#entries.set(entry.id, entry);
+    this.#resize(entry, 1);
+  }
+
+  #remove(entry: OpenEntry): void {
+    this.#entries.delete(entry.id);
+    this.#resize(entry, -1);
+    this.#ofKind = new WeakMap();
+  }
+
+  #resize(entry: OpenEntry, step: number): void {
+    this.changes.entries++;
+    for (const key of sizeKeys(entry)) {
+      const size = (this.#sizes.get(key) ?? 0) + step;
+      if (size > 0) this.#sizes.set(key, size);
+      else this.#sizes.delete(key);
+    }
+  }
+}
+
+const sizeKeys = ({ kind, client }: Sighting): string[] => [kind, `${kind} ${client}`];
+
+/** Returns a flow with the labels that its services have now, since a redeploy may have changed their rules. */
+function withLabels(flow: api.Flow, running: ReadonlyMap<string, readonly string[]>): api.Flow {
+  const renew = (peer: api.FlowPeer): api.FlowPeer => {
+    const named = peer.endpointId === undefined ? undefined : containerAt(peer);
+    const labels = named && running.get(selectorKey(named.selector));
+    return labels === undefined ? peer : { ...peer, labels: [...labels] };
+  };
+  return { ...flow, source: renew(flow.source), destination: renew(flow.destination) };
+}

@@ -1,0 +1,133 @@
+/**
+ * Names what `weir review` lists. A "sighting" stands for all flows with the same client, server and port, such as
+ * `shop/web -> api.example 443/tcp`. It keeps the first of these flows, from which choices.ts derives the rules.
+ */
+import { createHash } from 'node:crypto';
+import { type api, DROP_HOST_POLICY_DENIED } from '../../../base/core/index.ts';
+import { type FlowKind, type Named, namedBy, privateRangeAround } from '../../../observe/index.ts';
+// past the index: it does not export the advice, which the page imports directly too
+import { addressText, askedName, isDnsName, lacksRule } from '../../../policy/advice/allowance.ts';
+import { hostEntity, isContainer, refusedName } from '../../../policy/advice/peers.ts';
+import { isPublicAddress } from '../../../policy/index.ts';
+import { INTERNET } from '../entries.ts';
+import { type Member, selectorName } from '../protection.ts';
+
+export interface Sighting extends Pick<api.ReviewEntry, 'id' | 'kind' | 'client' | 'server' | 'port'> {
+  flow?: api.Flow;
+  /** In place of a flow: a container of an enforced project whose service has no rules. */
+  newcomer?: Member;
+  /** Set if it stands for all further sightings past a limit. */
+  isFolded?: true;
+}
+
+export const WORLD = 'world';
+export const OTHERS = '(others)';
+const DNS_PORT = 53;
+const ECHO_TYPES = new Set([8, 128]);
+
+export const memberAt = ({ containerName = '', labels }: api.FlowPeer): Member => ({
+  name: containerName,
+  labels,
+});
+
+export function containerAt(peer: api.FlowPeer): Named | undefined {
+  return isContainer(peer) ? namedBy(peer.containerName ?? '', peer.labels) : undefined;
+}
+
+/** Returns whether a flow can be a denial or a new connection for the review. It runs for each flow, so it is short. */
+export function sightingKind(flow: FlowKind): Sighting['kind'] | undefined {
+  const { verdict, type, ctState } = flow;
+  if (ctState === 'reply' || ctState === 'related') return undefined;
+  if (verdict === 'dropped' || verdict === 'denied') return 'denied';
+  return type === 'policy-verdict' && verdict === 'allowed' ? 'new' : undefined;
+}
+
+/** Whether a flow needs no decision, or gets it elsewhere. */
+function isSettled(flow: api.Flow, kind: Sighting['kind']): boolean {
+  const { source, destination } = flow;
+  // A sandbox has its own report, and a container without known labels has no rules yet.
+  const labels = [...source.labels, ...destination.labels];
+  if (source.labels.includes('weir:only-labels=true') || labels.includes('reserved:init')) return true;
+  if (kind === 'new') {
+    const isOfOtherHost =
+      isContainer(source) && source.endpointId === undefined && source.cluster === undefined;
+    return isOfOtherHost || (destination.port === DNS_PORT && !isContainer(destination));
+  }
+  if (flow.reasonCode !== DROP_HOST_POLICY_DENIED && !lacksRule(flow)) return true;
+  const name = refusedLookup(flow);
+  return name !== undefined && isStrayLookup(name, flow.searchDomain);
+}
+
+/** Whether a resolver has asked by itself: in reverse, for a stopped container, or with a search domain after a full name. */
+function isStrayLookup(name: string, searchDomain: string | undefined): boolean {
+  if (!isDnsName(name) || /\.(in-addr|ip6)\.arpa$/.test(name)) return true;
+  return searchDomain !== undefined && name.slice(0, -searchDomain.length - 1).includes('.');
+}
+
+/** Returns the name whose lookup the client's rules have refused. */
+export function refusedLookup(flow: api.Flow): string | undefined {
+  return flow.direction === 'ingress' ? undefined : refusedName(flow);
+}
+
+function withId(sighting: Omit<Sighting, 'id'>, detail = ''): Sighting {
+  const key = [sighting.client, sighting.server, sighting.port, detail].join('\n');
+  return { ...sighting, id: createHash('sha256').update(key).digest('hex').slice(0, 10) };
+}
+
+export function toSighting(flow: api.Flow, kind: Sighting['kind']): Sighting | undefined {
+  if (isSettled(flow, kind)) return undefined;
+  const inside = insideName(flow.source);
+  if (inside === undefined && flow.reasonCode === DROP_HOST_POLICY_DENIED)
+    return withId({ kind, flow, client: WORLD, server: 'host', port: '' });
+  // A client of the LAN gets its own entry, so that allowing it does not open the port to the world.
+  const range = inside === undefined && kind === 'denied' ? privateRangeAround(flow.source.ip) : undefined;
+  const client = inside ?? range?.replace(/^(.*:.*)\//, '[$1]/') ?? WORLD;
+  const name = refusedLookup(flow);
+  // A lookup shows no port. If the client wants another one than that of HTTPS, its next attempt gets an entry.
+  if (name !== undefined) return withId({ kind, flow, client, server: name, port: '443/tcp' });
+  return withId({
+    kind,
+    flow,
+    client,
+    server: insideName(flow.destination) ?? outsideName(flow),
+    port: portText(flow),
+  });
+}
+
+/** Returns the name of a container or a host. A container whose name could mean something else is marked. */
+function insideName(peer: api.FlowPeer): string | undefined {
+  const named = containerAt(peer);
+  if (named === undefined) return hostEntity(peer);
+  const name = named.subject === '' ? peer.ip : selectorName(named.selector);
+  if (named.cluster !== undefined) return `${name}@${named.cluster}`;
+  return /^(world|host|remote-node|internet|[^/]*\.[^/]*)$/.test(name) ? `/${name}` : name;
+}
+
+function outsideName(flow: api.Flow): string {
+  const { dnsNames = [], ip } = flow.destination;
+  return [askedName(flow) ?? '', ...dnsNames].find(isDnsName) ?? addressText(ip);
+}
+
+function portText({ protocol, icmp, destination: { port } }: api.Flow): string {
+  if (icmp !== undefined) return ECHO_TYPES.has(icmp.type) ? 'icmp' : `icmp type ${icmp.type}`;
+  return port ? `${port}/${protocol.toLowerCase()}` : `protocol ${protocol}`;
+}
+
+export function isToInternet(flow: api.Flow): boolean {
+  return (
+    refusedLookup(flow) !== undefined ||
+    (insideName(flow.destination) === undefined && isPublicAddress(flow.destination.ip))
+  );
+}
+
+export function newcomerSighting(newcomer: Member): Sighting {
+  const client = selectorName(namedBy(newcomer.name, newcomer.labels).selector);
+  return withId({ kind: 'denied', newcomer, client, server: '(new service)', port: '' });
+}
+
+/** Returns the sighting for all further ones of this client, or of all clients. */
+export function fold(sighting: Sighting, clients: 'this' | 'all'): Sighting {
+  const isPublic = clients === 'this' && sighting.flow !== undefined && isToInternet(sighting.flow);
+  const ends = { client: clients === 'all' ? OTHERS : sighting.client, server: isPublic ? INTERNET : OTHERS };
+  return withId({ ...sighting, ...ends, port: '', isFolded: true }, sighting.kind);
+}

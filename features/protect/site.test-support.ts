@@ -1,0 +1,233 @@
+/** A host without a kernel: the real policy decides on each connection, and its flow and record go to a `Protector`. */
+import assert from 'node:assert/strict';
+import { type api, DROP_POLICY_DENIED, DROP_POLICY_DENY, TCP, tryAddress } from '../../base/core/index.ts';
+import { PolicyRepository } from '../../network/index.ts';
+import { type FlowKind, namedBy, type SeenConnection } from '../../observe/index.ts';
+import {
+  compile,
+  DeclaredRules,
+  type PolicyLabelsMode,
+  trace,
+  type TraceResult,
+  withDeniedNames,
+} from '../../policy/index.ts';
+import type { Seen } from '../suggest/index.ts';
+import { internetRanges } from './entries.ts';
+import type { Member } from './protection.ts';
+import { Protector } from './protector.ts';
+
+const context = { mode: 'default', groupOf: (network: string) => network.length } as const;
+const nothing = (): void => {};
+
+/** An end is `PROJECT/SERVICE`, a container, an address or a DNS name. Names below `.lan` have a private address. */
+export class Site {
+  now = Date.parse('2026-03-01T00:00:00Z');
+  readonly members = new Map<string, Member>();
+  readonly lookups: Seen['lookups'] = [];
+  readonly listed: api.ListedContainer[] = [];
+  /** What each other host answers. */
+  readonly hosts = new Map<string, () => Promise<unknown>>();
+  readonly policy = new PolicyRepository({
+    records: { get: async () => undefined, put: async () => {}, delete: async () => {} },
+    target: { apply: nothing, check: nothing },
+  });
+  readonly protector: Protector;
+  readonly #seen: SeenConnection[] = [];
+  readonly #declared: DeclaredRules;
+
+  constructor(names: string[], mode: PolicyLabelsMode = 'on') {
+    for (const name of names) this.run(name);
+    this.#declared = new DeclaredRules({ mode, optionsOf: () => ({}) });
+    const { hosts } = this;
+    this.protector = new Protector({
+      policy: this.policy,
+      questions: {
+        get others() {
+          return [...hosts.keys()];
+        },
+        handle: nothing,
+        askIfKnown: (node) => hosts.get(node)!(),
+      },
+      context,
+      rulesOf: (labels) => this.#declared.of(labels),
+      members: () => [...this.members.values()],
+      listContainers: async () => this.listed,
+      collectSeen: async () => {
+        await Promise.all(Array.from(hosts.values(), (answer) => answer()));
+        return {
+          seen: this.#seen,
+          running: [],
+          lookups: this.lookups,
+          hasEarlierRelease: false,
+          coveredSeconds: 86_400,
+        };
+      },
+      surroundings: () => ({
+        hasLabels: mode === 'on',
+        checksServerNames: true,
+        internet: internetRanges(['2001:db8:1::/64']),
+      }),
+      prepare: async () => {},
+      historySeconds: 30 * 86_400,
+      now: () => this.now,
+    });
+  }
+
+  /** Starts or replaces a container. */
+  run(id: string, ...more: string[]): void {
+    const [project, service] = id.split('/');
+    const name = service === undefined ? id : `${project}-${service}-1`;
+    const compose = service === undefined ? [] : [`project=${project}`, `service=${service}`];
+    const labels = [
+      ...compose.map((each) => `container:com.docker.compose.${each}`),
+      'weir:network=net',
+      `weir:name=${name}`,
+      ...more,
+    ];
+    this.members.set(id, { name, labels });
+  }
+
+  /** Runs `weir protect` a second later, for all containers unless it has names. */
+  protect(
+    action: api.ProtectionRequest['action'],
+    more: Partial<api.ProtectionRequest> = {},
+  ): Promise<api.ProtectionChange> {
+    this.now += 1_000;
+    return this.protector.change({ action, all: more.names === undefined, ...more });
+  }
+
+  /** Returns those of the connections, such as `shop/web shop/db 5432` or `a b 80 GET /x`, that pass. */
+  connect(...texts: string[]): string[] {
+    return texts.filter((text) => this.#connect(text));
+  }
+
+  expect(passing: string[], denied: string[] = []): void {
+    assert.deepEqual(this.connect(...passing, ...denied), passing);
+  }
+
+  /** Returns the open entries by texts such as `denied shop/web shop/db 80/tcp`. */
+  async entries(listsOutside = false): Promise<Map<string, api.ReviewEntry>> {
+    const { entries } = await this.protector.review(listsOutside);
+    return new Map(
+      entries.map((each) => [`${each.kind} ${each.client} ${each.server} ${each.port}`.trim(), each]),
+    );
+  }
+
+  async open(): Promise<string[]> {
+    return [...(await this.entries()).keys()];
+  }
+
+  async decide(action: 'allow' | 'deny', text: string, more = {}): Promise<api.ProtectionChange> {
+    const entries = await this.entries(true);
+    const { id } = entries.get(text) ?? assert.fail([...entries.keys()].join('; '));
+    return this.protector.decide({ action, ids: [id], ...more });
+  }
+
+  #peer(text: string): api.FlowPeer {
+    const member = this.members.get(text);
+    if (member)
+      return {
+        ip: '10.210.0.2',
+        identity: 300,
+        endpointId: 1,
+        containerName: member.name,
+        labels: [...member.labels],
+      };
+    if (tryAddress(text)) return { ip: text, identity: 2, labels: [`cidr:${text}`] };
+    const ip = text.endsWith('.lan') ? '192.168.1.9' : '198.51.100.1';
+    return { ip, identity: 2, dnsNames: [text], labels: [`fqdn:${text}`, `cidr:${ip}`] };
+  }
+
+  #connect(text: string): boolean {
+    const [from = '', to = '', portText, method, path = ''] = text.split(' ');
+    const [source, destination, port] = [this.#peer(from), this.#peer(to), Number(portText)];
+    const handshake =
+      port === 443 && destination.dnsNames ? ({ kind: 'tls', serverName: to } as const) : undefined;
+    const request =
+      method === undefined ? handshake : { kind: 'http' as const, method, path, host: to, headers: [] };
+    const declared = new Set([source, destination].flatMap(({ labels }) => this.#declared.of(labels)));
+    const dports = [{ port, protocol: 'TCP' }] as const;
+    const query = {
+      source: source.labels,
+      destination: destination.labels,
+      dports,
+      publishedPorts: dports,
+      ...(request && { request }),
+    };
+    const result = trace(compile([...withDeniedNames(this.policy.rules), ...declared]), query, context);
+    const flow = {
+      source,
+      destination: { ...destination, port },
+      protocol: 'TCP',
+      ctState: 'new',
+      ruleLabels: [],
+      policyRevision: this.policy.revision,
+      ...(method && { request }),
+      ...verdictOf(result),
+    };
+    const occurrence = {
+      time: BigInt(this.now) * 1_000_000n,
+      sourcePort: 1,
+      path: undefined,
+      latencyMs: undefined,
+    };
+    this.protector.entries.addFlow(flow as Partial<FlowKind> as FlowKind, occurrence);
+    if (result.verdict === 'denied') return false;
+    this.#record(source, destination, { direction: 'egress', port, peer: to });
+    this.#record(destination, source, { direction: 'ingress', port, peer: 'world' });
+    return true;
+  }
+
+  #record(
+    own: api.FlowPeer,
+    peer: api.FlowPeer,
+    fields: Pick<SeenConnection, 'direction' | 'port' | 'peer'>,
+  ): void {
+    if (own.containerName === undefined) return;
+    this.#seen.push({
+      ...namedBy(own.containerName, own.labels),
+      ...fields,
+      ...(peer.containerName && { other: namedBy(peer.containerName, peer.labels) }),
+      ...(peer.dnsNames && { address: peer.ip }),
+      protocol: TCP,
+      lastSeen: this.now,
+    });
+  }
+}
+
+function verdictOf({ verdict, egress, matched }: TraceResult): Partial<FlowKind> {
+  if (verdict !== 'denied')
+    return { type: 'policy-verdict', verdict: 'allowed', reason: '', reasonCode: 0, direction: 'egress' };
+  const isExplicit = matched.some(
+    (match) => match.verdict === 'deny' && match.labels.includes('unspec:explicit'),
+  );
+  const reasonCode = isExplicit ? DROP_POLICY_DENY : DROP_POLICY_DENIED;
+  return {
+    type: 'drop',
+    verdict: 'dropped',
+    reason: '',
+    reasonCode,
+    direction: egress === 'denied' ? 'egress' : 'ingress',
+  };
+}
+
+export const [WEB_DB, DB_WEB, WEB_API, DB_OUT] = [
+  'shop/web shop/db 5432',
+  'shop/db shop/web 80',
+  'shop/web api.example 443',
+  'shop/db 203.0.113.9 443',
+];
+
+/** Returns a site whose containers have made these connections while learning, and are enforced now. */
+export async function enforcedSite(
+  connections = [WEB_DB, WEB_API],
+  site = new Site(['shop/web', 'shop/db']),
+): Promise<Site> {
+  await site.protect('learn');
+  site.expect(connections);
+  await site.protect('enforce');
+  return site;
+}
+
+export const manyServers = (client: string, count: number): string[] =>
+  Array.from({ length: count }, (_, at) => `${client} 203.0.113.${at} ${6_000 + at}`);

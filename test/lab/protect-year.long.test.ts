@@ -1,0 +1,136 @@
+/** A year in the life of a protected Compose stack. After each event, what it needs works, and nothing else does. */
+import assert from 'node:assert/strict';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after } from 'node:test';
+import { eventually } from '../../base/core/wait.test-support.ts';
+import type { AgentProcess } from './agent-process.ts';
+import { statusOf } from './api.ts';
+import { addressOf, IMAGE, importLabImage } from './containers.ts';
+import { isDropped, isNameRefused } from './denials.ts';
+import { DRIVER } from './driver.ts';
+import { LabHost } from './host.ts';
+import { lab } from './lab-test.ts';
+import { Lan } from './lan.ts';
+import { decide, entryId, fetches, HOST, openEntries, PUBLIC, ROUTER, startSites } from './protect-lab.ts';
+
+const SERVE = 'echo hello >/www/index.html; httpd -p 81 -h /www; exec httpd -f -p 80 -h /www';
+/** Leaves a file if its very first packet reaches the world. */
+const LEAKING = `(curl -sf -m 3 -o /leaked ${PUBLIC}:8000 &) ; ${SERVE}`;
+const services: Record<string, object> = { web: { ports: ['8080:80'] }, db: {}, torrent: {} };
+let [file, clones] = ['', 0];
+let lan: Lan;
+let agent: Awaited<ReturnType<LabHost['agent']>>;
+let outside: Awaited<ReturnType<typeof startSites>>;
+after(() => lan[Symbol.asyncDispose]());
+
+const { test } = lab(
+  () => LabHost.start({ name: 'year' }),
+  async (host) => {
+    lan = await Lan.start('year');
+    [agent] = await Promise.all([host.agent(), importLabImage(host)]);
+    outside = await startSites(lan, host);
+  },
+);
+
+/** Writes the stack into a new clone, and starts it from there. */
+async function deploy(host: LabHost, image = IMAGE): Promise<void> {
+  const folder = join(host.machine.folder, `clone${clones++}`, 'shop');
+  mkdirSync(folder, { recursive: true });
+  const common = { image, restart: 'unless-stopped', stop_signal: 'SIGKILL', command: ['sh', '-c', SERVE] };
+  const all = Object.entries(services).map(([name, own]) => [
+    name,
+    { ...common, container_name: name, ...own },
+  ]);
+  const backup = {
+    image,
+    profiles: ['jobs'],
+    command: ['sh', '-c', 'curl -sSf -m 30 db && curl -sSf -m 30 backup.example:8000'],
+  };
+  const stack = {
+    services: { ...Object.fromEntries(all), backup },
+    networks: { default: { driver: DRIVER } },
+  };
+  writeFileSync((file = join(folder, 'compose.yaml')), JSON.stringify(stack));
+  await host.compose('-f', file, 'up', '-d', '--remove-orphans');
+}
+
+async function use(host: LabHost): Promise<void> {
+  await fetches(host, 'web', 'db', 'api.example');
+  await eventually(() => outside.run(['curl', '-sSf', '--noproxy', '*', '-m', '5', `${HOST}:8080`]));
+  await host.compose('-f', file, 'run', '--rm', '-T', 'backup');
+}
+
+async function check(host: LabHost): Promise<void> {
+  await use(host);
+  await fetches(host, 'torrent', '203.0.113.250:8000');
+  assert.ok(await isDropped(host, 'torrent', ROUTER, 8000));
+  assert.ok(await isDropped(host, 'db', PUBLIC, 8000));
+  assert.ok(await isDropped(host, 'web', await addressOf(host, 'db', 'shop_default'), 81));
+  assert.ok(await isNameRefused(host, 'web', 'ads.example'));
+  assert.equal(await host.docker('exec', 'db', 'find', '/', '-maxdepth', '1', '-name', 'leaked'), '');
+  await eventually(async () => {
+    const status = await statusOf(host);
+    assert.equal(status.state, 'ok', JSON.stringify(status));
+  });
+}
+
+test('the stack learns across a restart of the agent, and is enforced without a restart of a container', async (host) => {
+  await deploy(host);
+  const { Pid } = (await host.inspect('web')).State;
+  await host.weir('protect', '--all');
+  await use(host);
+  await host.runIn('torrent', 'curl', '-sSf', 'http://203.0.113.[1-60]:8000');
+  assert.match(await host.weir('ps'), /^web +learning/m);
+  await host.weir('protect', '--all', '--enforce', '--dry-run');
+  await (agent as AgentProcess).stop();
+  await host.agent();
+  assert.match(await host.weir('protect', '--all', '--enforce', '--yes'), /internet:8000\/tcp/);
+  assert.deepEqual([...(await openEntries(host)).keys()], []);
+  assert.match(await host.weir('ps'), /^web +restricted/m);
+  assert.equal((await host.inspect('web')).State.Pid, Pid);
+  await check(host);
+});
+
+test('the rules hold from the first packet after down, a new clone and another image', async (host) => {
+  await host.compose('-f', file, 'down');
+  await host.image('second');
+  services['db'] = { command: ['sh', '-c', LEAKING] };
+  await deploy(host, 'second');
+  await check(host);
+});
+
+test('an added service takes one decision', async (host) => {
+  services['cache'] = {};
+  await deploy(host, 'second');
+  assert.ok(await isDropped(host, 'web', await addressOf(host, 'cache', 'shop_default')));
+  await decide(host, 'allow', 'denied shop/web shop/cache 80/tcp');
+  await fetches(host, 'web', 'cache');
+  assert.doesNotMatch([...(await openEntries(host)).keys()].join(), /cache/);
+});
+
+test('a renamed service is denied and reported, until the project has learned again', async (host) => {
+  delete services['cache'];
+  services['valkey'] = {};
+  await deploy(host, 'second');
+  assert.ok(await isDropped(host, 'valkey', PUBLIC, 8000));
+  await entryId(host, 'denied shop/valkey (new service)');
+  await host.weir('protect', 'shop', '--for', '1h', '--yes');
+  await fetches(host, 'web', 'valkey', 'new.example');
+  await host.weir('protect', 'shop', '--for', '1s', '--yes');
+  await eventually(async () => assert.match(await host.weir('protect'), /^shop +enforced/m));
+  await fetches(host, 'web', 'valkey', 'new.example');
+  await check(host);
+});
+
+test('rules, decisions and open entries outlast a power cut', async (host) => {
+  await decide(host, 'deny', `denied shop/db ${PUBLIC} 8000/tcp`);
+  const id = await entryId(host, 'denied shop/web ads.example 443/tcp');
+  await eventually(() => host.run(['grep', '-q', id, '/var/lib/weir/review.json']));
+  await host.reboot();
+  await host.agent();
+  await host.startDockerd();
+  await entryId(host, 'denied shop/web ads.example 443/tcp');
+  await check(host);
+  assert.equal((await openEntries(host)).has(`denied shop/db ${PUBLIC} 8000/tcp`), false);
+});
