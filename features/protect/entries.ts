@@ -67,7 +67,17 @@ export function toItems(
     const withPeer = isInternet(entry) ? { toCIDRSet: internet, ...ports } : item;
     return [{ ...withPeer, ...(isPing(entry) && { icmps: [PING] }) }, ...lookups];
   });
-  return [...parse(entries.filter((entry) => !isSpecial(entry))), ...special];
+  return [...parse(entries.filter((entry) => !isSpecial(entry))).map(withQueries), ...special];
+}
+
+/** A path in an entry allows any query. In a policy file, its pattern has to say so. */
+function withQueries(item: EgressItem): EgressItem {
+  const [portRule] = item.toPorts ?? [];
+  if (portRule?.rules?.http === undefined) return item;
+  const http = portRule.rules.http.map(({ anyQuery, ...rule }) =>
+    anyQuery ? { ...rule, path: String.raw`${rule.path}(\?.*)?` } : rule,
+  );
+  return { ...item, toPorts: [{ ...portRule, rules: { http } }] };
 }
 
 /** Returns the entries of a label that mean the same as one entry. A label has no exceptions, so `internet` needs many. */

@@ -270,7 +270,7 @@ function icmpFields(protocol: string, type: number): object {
 /** Returns the fields that keep other sites at the addresses of a name closed, as a label does by itself. */
 function nameCheck({ protocol, destination: { port } }: api.Flow, name: string | undefined): object {
   if (name === undefined || protocol !== 'TCP') return {};
-  if (port === HTTPS) return { serverNames: [name] };
+  if (port === HTTPS) return { serverNames: [name], otherProtocols: true };
   return port === HTTP ? { rules: { http: [{ host: hostPattern(name) }] } } : {};
 }
 

@@ -11,7 +11,7 @@ const EXAMPLES = [...GUIDE.matchAll(/```(json|yaml)\n([^]*?)```/g)]
 
 test('the examples in docs/reference/policy.md parse', () => {
   const counts = EXAMPLES.map((example) => parsePolicy(example, 'docs/reference/policy.md').length);
-  assert.deepEqual(counts, [1, 1, 2]);
+  assert.deepEqual(counts, [1, 1, 1, 2]);
 });
 
 test('docs/reference/policy.md lists every field of a rule', () => {

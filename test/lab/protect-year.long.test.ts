@@ -27,7 +27,7 @@ after(() => lan[Symbol.asyncDispose]());
 const { test } = lab(
   () => LabHost.start({ name: 'year' }),
   async (host) => {
-    lan = await Lan.start('year');
+    lan = await Lan.start('year-lan');
     [agent] = await Promise.all([host.agent(), importLabImage(host)]);
     outside = await startSites(lan, host);
   },
