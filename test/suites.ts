@@ -178,7 +178,8 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   },
   {
     name: 'scene "l7"',
-    files: 'blocked-domains dns-rules hubble loopback-dns protect requests-labels secret-access suggest-names',
+    files:
+      'blocked-domains dns-rules hubble loopback-dns protect requests-labels secret-access suggest-names',
     sharesProcess: 'by default',
     concerns: `${PROXY} features/block features/names features/secrets features/suggest observe/hubble`,
   },

@@ -15,10 +15,11 @@ interface Receiver {
 
 export async function startReceiver(context: TestContext): Promise<Receiver> {
   const receiver: Receiver = { url: '', requests: [], respond: (response) => response.end() };
-  const server = createServer(async (request, response) => {
-    const body = await text(request);
-    receiver.requests.push({ headers: request.headers, body });
-    receiver.respond(response);
+  const server = createServer((request, response) => {
+    void text(request).then((body) => {
+      receiver.requests.push({ headers: request.headers, body });
+      return receiver.respond(response);
+    });
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   context.after(() => server.close().closeAllConnections());

@@ -63,8 +63,8 @@ export function toItems(
   const isSpecial = (entry: string): boolean => isPing(entry) || isInternet(entry);
   const special = entries.filter(isSpecial).flatMap((entry) => {
     const [item = {}, ...lookups] = parse([isPing(entry) ? splitItem(entry).peer : entry]);
-    const { toEndpoints: _container, ...ports } = item;
-    const withPeer = isInternet(entry) ? { toCIDRSet: internet, ...ports } : item;
+    const ranges = { [direction === 'egress' ? 'toCIDRSet' : 'fromCIDRSet']: internet };
+    const withPeer = isInternet(entry) ? { ...ranges, ...(item.toPorts && { toPorts: item.toPorts }) } : item;
     return [{ ...withPeer, ...(isPing(entry) && { icmps: [PING] }) }, ...lookups];
   });
   return [...parse(entries.filter((entry) => !isSpecial(entry))).map(withQueries), ...special];

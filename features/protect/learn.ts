@@ -84,6 +84,7 @@ function summarize(own: SeenConnection[], lookups: Seen['lookups'], known: reado
     ...own.filter((each) => isPublic(each) || isQuery(each)).map(({ peer }) => peer),
     ...names,
   ]);
+  for (const entry of known) servers.delete(splitItem(entry).peer);
   if (servers.size > MAX_SERVERS)
     return withInternet(own, `it has used ${servers.size} servers, so it gets the internet, but not the LAN`);
   if (known.includes(ALL_LOOKUPS)) return withInternet(own);

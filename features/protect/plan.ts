@@ -250,9 +250,21 @@ function additions(
         !decided.has(entry) &&
         !(isInternet(entry) && decided.has(INTERNET)) &&
         !denied.has(entry.replace(/:53\/udp$/, ''));
-      const added = (byService.get(key) ?? []).filter((line) => line.direction === direction && isOpen(line));
+      const seen = (byService.get(key) ?? []).filter((line) => line.direction === direction && isOpen(line));
+      // A scanner finds a published port within minutes, so learning again must not leave it open.
+      const wasEnforced = view
+        .list(selector, direction)
+        .some(({ decision, entry }) => decision === undefined || entry === NOTHING);
+      const isExposing = ({ entry }: Line): boolean =>
+        wasEnforced && direction === 'ingress' && splitItem(entry).peer === 'world';
+      const added = seen.filter((line) => !isExposing(line));
+      notes.push(
+        ...seen
+          .filter(isExposing)
+          .map(({ entry }) => `${selectorName(selector)}: only \`weir review\` adds ${entry} to its ingress`),
+      );
       lines.push(...added);
-      if (added.length + decided.size === 0)
+      if (added.length === 0 && !wasEnforced)
         lines.push({ selector, direction, action: 'allow', entry: NOTHING });
     }
   return { lines, notes };

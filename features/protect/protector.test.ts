@@ -229,3 +229,27 @@ test('every name that Docker allows can be protected, and no name adds a peer', 
   site.expect([`${long} shop/_db 80`], [`${long} 203.0.113.9 443`, `${long} ${odd} 443`]);
   await assert.rejects(site.decide('allow', `denied ${long} ${odd} 443/tcp`), /no rule can name/);
 });
+
+test('learning again opens no port to the world for good, and closes none to the LAN', async () => {
+  const site = await enforcedSite();
+  const [fromLan, denied, scan] = [
+    '192.168.1.5 shop/web 80',
+    '203.0.113.5 shop/web 80',
+    '203.0.113.5 shop/db 5432',
+  ];
+  site.connect(fromLan, denied);
+  await site.decide('allow', 'denied 192.168.0.0/16 shop/web 80/tcp');
+  await site.decide('deny', 'denied world shop/web 80/tcp');
+  await site.protect('learn', { seconds: 60 });
+  site.expect([fromLan, scan], [denied]);
+  assert.match((await site.protect('enforce')).notes.join(), /only `weir review` adds world:5432/);
+  site.expect([fromLan], [denied, scan]);
+});
+
+test('the servers that a service has already do not count towards the internet', async () => {
+  const site = await enforcedSite(manyServers('feeds', 49), new Site(['feeds']));
+  await site.protect('learn', { seconds: 60 });
+  site.connect(...manyServers('feeds', 52));
+  await site.protect('enforce');
+  site.expect(['feeds 203.0.113.51 6051'], ['feeds 198.51.100.7 6000']);
+});

@@ -19,13 +19,15 @@ import {
   isProtectRule,
   type LabelSelector,
   labelValues,
+  parseItem,
   parsePolicy,
   PROTECT_LABEL,
   type Rule,
   SERVICE_LABELS,
+  splitItem,
   withListedNames,
 } from '../../policy/index.ts';
-import { isDnsEntry, isInternet, isPing, toItems } from './entries.ts';
+import { INTERNET, isDnsEntry, isInternet, isPing, toItems } from './entries.ts';
 import {
   DIRECTIONS,
   findScope,
@@ -160,7 +162,13 @@ export function activeEntries(
     ...having('extend'),
   ];
   // Default deny does the work of a denial, and unlike a deny rule, it leaves room for a narrower allow.
-  return { allowed, denied: isEnforced && !allowed.some(isInternet) ? [] : having('deny') };
+  if (isEnforced && !allowed.some(isInternet)) return { allowed, denied: [] };
+  // Beside an allowed private range, a denied `world` is the rest of it.
+  const hasRange = allowed.some((entry) => parseItem(splitItem(entry).peer).cidr !== undefined);
+  return {
+    allowed,
+    denied: having('deny').map((entry) => (hasRange ? entry.replace(/^world(?=[:/])/, INTERNET) : entry)),
+  };
 }
 
 function listRule(list: readonly Line[], scopes: readonly Scope[], surroundings: Surroundings): Rule {

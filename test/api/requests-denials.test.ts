@@ -45,6 +45,7 @@ test('a denial by egress rules names the request without its query, and the item
     `To allow it, add this item to the label weir.egress: ${item}`,
     `  or start with: weir run --allow '${item}'`,
     `  or, on the host: weir allow CONTAINER '${item}'`,
+    'Under weir protect, add no label: run weir review on the host',
     '',
   ]);
   assert.match(head, /^content-type: text\/plain\r$/im);

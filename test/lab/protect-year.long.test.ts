@@ -18,7 +18,7 @@ const SERVE = 'echo hello >/www/index.html; httpd -p 81 -h /www; exec httpd -f -
 /** Leaves a file if its very first packet reaches the world. */
 const LEAKING = `(curl -sf -m 3 -o /leaked ${PUBLIC}:8000 &) ; ${SERVE}`;
 const services: Record<string, object> = { web: { ports: ['8080:80'] }, db: {}, torrent: {} };
-let [file, clones] = ['', 0];
+let [file, clones, messages] = ['', 0, ''];
 let lan: Lan;
 let agent: Awaited<ReturnType<LabHost['agent']>>;
 let outside: Awaited<ReturnType<typeof startSites>>;
@@ -55,6 +55,16 @@ async function deploy(host: LabHost, image = IMAGE): Promise<void> {
   await host.compose('-f', file, 'up', '-d', '--remove-orphans');
 }
 
+/** Starts a receiver on the router, and returns the agent's flags for it. */
+async function startWebhook(host: LabHost): Promise<string[]> {
+  const serve =
+    "http.createServer((request, response) => request.on('data', (data) => console.log(`${data}`)).on('end', () => response.end())).listen(9000)";
+  outside.background([process.execPath, '-e', serve]).stdout!.on('data', (data) => (messages += data));
+  const path = join(host.machine.folder, 'webhooks');
+  writeFileSync(path, `json http://${ROUTER}:9000/\n`, { mode: 0o600 });
+  return ['--notify-file', path];
+}
+
 async function use(host: LabHost): Promise<void> {
   await fetches(host, 'web', 'db', 'api.example');
   await eventually(() => outside.run(['curl', '-sSf', '--noproxy', '*', '-m', '5', `${HOST}:8080`]));
@@ -84,12 +94,13 @@ test('the stack learns across a restart of the agent, and is enforced without a 
   assert.match(await host.weir('ps'), /^web +learning/m);
   await host.weir('protect', '--all', '--enforce', '--dry-run');
   await (agent as AgentProcess).stop();
-  await host.agent();
+  await host.agent(await startWebhook(host));
   assert.match(await host.weir('protect', '--all', '--enforce', '--yes'), /internet:8000\/tcp/);
   assert.deepEqual([...(await openEntries(host)).keys()], []);
   assert.match(await host.weir('ps'), /^web +restricted/m);
   assert.equal((await host.inspect('web')).State.Pid, Pid);
   await check(host);
+  await eventually(() => assert.match(messages, /shop\/torrent -> 192/));
 });
 
 test('the rules hold from the first packet after down, a new clone and another image', async (host) => {

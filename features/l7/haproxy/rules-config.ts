@@ -59,6 +59,7 @@ const ADVICE = [
   `To allow it, add this item to the label weir.egress: %[var(txn.item)]`,
   `  or start with: weir run --allow ${ITEM}`,
   `  or, on the host: weir allow CONTAINER ${ITEM}`,
+  'Under weir protect, add no label: run weir review on the host',
 ];
 
 /**

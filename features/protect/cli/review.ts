@@ -40,7 +40,12 @@ function listText({ entries }: api.Review): string {
     `${distanceText(firstSeen)} ago`,
     `${distanceText(lastSeen)} ago`,
   ]);
-  const notes = entries.flatMap(({ id, note }) => (note === undefined ? [] : `${id}: ${printable(note)}\n`));
+  const noteOf = ({ note = '', server }: api.ReviewEntry): string =>
+    note.replace(`addresses of ${server}`, 'addresses of the server');
+  const notes = [...new Set(entries.map(noteOf))].filter(Boolean).map((note) => {
+    const ids = entries.filter((each) => noteOf(each) === note).map(({ id }) => id);
+    return `${ids.length > 3 ? `${ids[0]} and ${ids.length - 1} similar` : ids.join(', ')}: ${printable(note)}\n`;
+  });
   return table(['ID', 'KIND', 'CLIENT', 'SERVER', 'PORT', 'FIRST', 'LAST'], rows) + notes.join('');
 }
 

@@ -26,7 +26,11 @@ export function rulesText(rules: readonly api.ProtectedRule[]): string {
   );
   const isSameList = (a: api.ProtectedRule, b?: api.ProtectedRule): boolean =>
     a.subject === b?.subject && a.direction === b.direction;
-  const shown = sorted.filter((rule, at) => rule.entry !== 'none' || !isSameList(rule, sorted[at + 1]));
+  const shown = sorted.filter(
+    (rule, at) =>
+      rule.entry !== 'none' ||
+      ![sorted[at - 1], sorted[at + 1]].some((other) => isSameList(rule, other) && other?.action === 'allow'),
+  );
   const rows = shown.map((rule, at) => [
     rule.subject === shown[at - 1]?.subject ? '' : `  ${rule.subject}`,
     isSameList(rule, shown[at - 1]) || rule.subject === '*' ? '' : rule.direction,

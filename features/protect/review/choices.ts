@@ -10,6 +10,7 @@ import { type api, DROP_HOST_POLICY_DENIED, parseCidr } from '../../../base/core
 import { isWritable, type Named, namedBy } from '../../../observe/index.ts';
 // past the index: see sighting.ts
 import { addressText, findAllowance, isDnsName } from '../../../policy/advice/allowance.ts';
+import { openedByPort, openedRequests } from '../../../policy/advice/also-opens.ts';
 import { hostEntity, isContainer } from '../../../policy/advice/peers.ts';
 import {
   type Direction,
@@ -204,7 +205,24 @@ export function findChoices(view: PolicyView, sighting: Sighting): Choices {
     open.length === 0 || (sighting.flow.request && denying.length > 0)
       ? ignore
       : open.flatMap((side) => denialLines(side, sighting));
-  return { ...allowLines(open, denying, sighting.flow), deny };
+  const { allow, note = widthNote(sighting, allow) } = allowLines(open, denying, sighting.flow);
+  return { allow, deny, ...(note && { note }) };
+}
+
+/** Says what these lines allow, where client, server and port do not. Containers are named exactly, unlike in a label's advice. */
+function widthNote({ flow, server }: OfFlow, lines: readonly Line[]): string {
+  const request = lines.map(({ entry }) => splitItem(entry).request).find(Boolean);
+  const { request: _request, ...connection } = flow;
+  const name = lines.some(({ entry }) => isDnsEntry(entry)) ? server : undefined;
+  const advised = request === undefined ? connection : flow;
+  const others = refusedLookup(flow)
+    ? findAllowance(flow, 'egress').alsoOpens
+    : [...openedByPort(advised, name), ...openedRequests(advised, name !== undefined)];
+  const parts = [
+    request && `adds only ${request}`,
+    others.length > 0 && `also opens ${others.join(', and ')}`,
+  ].filter(Boolean);
+  return parts.length === 0 ? '' : `allowing ${parts.join(', and ')}`;
 }
 
 function foldedChoices(side: Side | undefined, ignore: Line[]): Choices {

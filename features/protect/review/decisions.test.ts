@@ -101,6 +101,7 @@ test('allowing keeps the rules on requests of a label, and what it adds ends whe
   await site.decide('allow', DENIAL);
   assert.deepEqual(await site.open(), []);
   site.expect([`${DB_WEB} GET /a`], [`${DB_WEB} POST /b?c`, `${DB_WEB} POST /admin`]);
+  assert.match((await site.entries()).get(DENIAL)!.note!, /adds only POST \/b, and also opens any query/);
   await site.decide('allow', DENIAL);
   site.expect([`${DB_WEB} POST /b?c`], [`${DB_WEB} POST /admin`]);
   site.run('shop/web', 'container:weir.ingress=none');
