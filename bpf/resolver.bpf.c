@@ -5,10 +5,11 @@
  * loopback device. They pass the queries to the agent while it listens there, and otherwise copy Docker's answers to
  * the agent (lib/dns/resolver.h).
  *
- * A container gets the egress program and one of the three ingress programs. These differ in which queries they drop
+ * A container gets the egress program and one of the four ingress programs. These differ in which queries they drop
  * while the agent is not running, so that no query bypasses the DNS rules. "The datapath" is weir's programs on the
  * container's veth pair.
  */
+#include "lib/config.h"
 #include "lib/dns/resolver.h"
 
 char _license[] SEC("license") = "Dual BSD/GPL";
@@ -20,11 +21,29 @@ int resolver_egress(struct __sk_buff *skb)
 	return TC_ACT_UNSPEC;
 }
 
-/* Ingress, for a container that may query Docker's server itself. */
+/* Whether domains are blocked. It is read for each packet, so that `weir cleanup` can end the wait for an agent. */
+static __always_inline bool has_blocked_domains(void)
+{
+	const struct config *config = config_get();
+
+	return config && (config->flags & CONFIG_DNS_FILTER);
+}
+
+/*
+ * Ingress, for a container that may query Docker's server itself. While domains are blocked, its connections wait for
+ * the agent here, because Docker would give up on those that the datapath holds back.
+ */
 SEC("tc")
 int guard_none(struct __sk_buff *skb)
 {
-	return resolver_receive(skb, GUARD_NONE);
+	return resolver_receive(skb, has_blocked_domains() ? GUARD_TCP : GUARD_NONE);
+}
+
+/* Ingress, for a container whose queries Docker may forward past the datapath, and so past the block lists. */
+SEC("tc")
+int guard_lists(struct __sk_buff *skb)
+{
+	return resolver_receive(skb, has_blocked_domains() ? GUARD_ALL : GUARD_NONE);
 }
 
 /* Ingress, for a container with DNS rules whose queries Docker forwards through the datapath. */

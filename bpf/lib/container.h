@@ -169,15 +169,13 @@ static __always_inline int container_dns(struct __sk_buff *skb, struct context *
 	if (is_required && is_dns(&context->packet))
 		return dns_deny(skb);
 	/* PROXY_SERVER leaves the packet to the DNS server in its header. */
-	is_required = is_required || proxy_is_required(context);
+	is_required = is_required || proxy_is_required(context) || (proxy_filters(context) && proxy_may_be_query(skb));
 	reason = is_required || is_for_gateway ? proxy_require(skb) : PROXY_SERVER;
 	/*
 	 * If the agent is optional and does not take the query, send it on: the host may run a DNS server of its own.
 	 */
 	if (!is_required && reason != PROXY_AGENT)
 		reason = PROXY_SERVER;
-	if (!reason && proxy_filters(context) && is_dns(&context->packet) && proxy_takes_filtered(skb))
-		reason = PROXY_AGENT;
 	if (reason == PROXY_AGENT || (!reason && is_dns_stream(&context->packet) && proxy_takes(skb, &context->packet)))
 		return proxy_deliver(skb, context);
 	return reason ? reason : DNS_NOT_ANSWERED;

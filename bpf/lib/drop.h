@@ -47,9 +47,9 @@ enum drop_reason {
 	/*
 	 * NO_DNS_PROXY: DNS rules need the agent
 	 *
-	 * The container has [rules on DNS names](dns.md), so its DNS queries must pass the agent. The query was dropped
-	 * because the agent is not running, or because the query is fragmented. The container can still connect to the
-	 * addresses that it has resolved before.
+	 * The container has [rules on DNS names](dns.md), or the host has [blocked domains](block.md#domains), so DNS
+	 * queries must pass the agent. The query was dropped because the agent is not running, or because the query is
+	 * fragmented. The container can still connect to the addresses that it has resolved before.
 	 */
 	DROP_NO_DNS_PROXY = 221,
 	/*

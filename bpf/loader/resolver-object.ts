@@ -16,8 +16,16 @@ import { RESOLVER_ELF } from '../object-files.ts';
  * Loads the programs. With `programPins`, a folder in the BPF file system, the next process reuses them while code and
  * maps stay the same. Throws KernelError.
  */
-export function loadResolver({ answers, metrics, unanswered }: Maps, programPins?: string): BpfObject {
-  const sharedMaps = { weir_answers: answers, weir_metrics: metrics.map, weir_unanswered: unanswered };
+export function loadResolver(
+  { answers, config, metrics, unanswered }: Maps,
+  programPins?: string,
+): BpfObject {
+  const sharedMaps = {
+    weir_answers: answers,
+    weir_config: config.map,
+    weir_metrics: metrics.map,
+    weir_unanswered: unanswered,
+  };
   return BpfObject.load(readFileSync(RESOLVER_ELF), {
     name: 'weir_resolver',
     sharedMaps,

@@ -42,7 +42,7 @@ const FORCE = 'also block the client of an open SSH connection';
 const ENTRIES = 'addresses, CIDRs, ranges as FIRST-LAST, or domains with their subdomains';
 const DOMAIN_NOTE = `Containers on this host's weir networks cannot resolve blocked domains. This does not stop DNS over
 HTTPS or TLS, a proxy, an alias (CNAME), or connections to an address that a container already knows.
-While the agent is stopped, containers without rules on DNS names can resolve them.
+While the agent is stopped, the DNS lookups of all these containers wait for it.
 `;
 
 interface Options extends OutputOptions {

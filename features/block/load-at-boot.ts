@@ -6,7 +6,8 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { HostError } from '../../base/core/index.ts';
-import { hasFeature, lockFolder, requireBpffs } from '../../base/kernel/index.ts';
+import { BpfMap, hasFeature, lockFolder, requireBpffs } from '../../base/kernel/index.ts';
+import { ConfigFlag, configOffset } from '../../bpf/index.ts';
 
 import { Dropper } from './dropper/dropper.ts';
 
@@ -64,9 +65,28 @@ export async function loadAtBoot({ stateDir, bpffs }: Folders): Promise<string[]
  * the user if any list was in force.
  */
 export async function liftLists({ bpffs }: Pick<Folders, 'bpffs'>): Promise<string[]> {
-  if (!existsSync(join(bpffs, 'weir', 'block'))) return [];
+  const lines = liftDomains(bpffs) ? ['blocked domains lifted: containers can resolve them'] : [];
+  if (!existsSync(join(bpffs, 'weir', 'block'))) return lines;
   await dropperWithoutAgent(bpffs).remove();
-  return ['block lists lifted: their addresses can reach this host'];
+  return [...lines, 'block lists lifted: their addresses can reach this host'];
+}
+
+/** Lets the queries of containers without DNS rules pass without an agent. Returns whether they had to wait for one. */
+function liftDomains(bpffs: string): boolean {
+  const path = join(bpffs, 'weir', 'maps', 'weir_config');
+  const map = existsSync(path) ? BpfMap.openPinned(path) : undefined;
+  if (map === undefined) return false;
+  try {
+    const key = Buffer.alloc(4);
+    const config = map.lookup(key)!;
+    const flags = config.readUInt32LE(configOffset.flags);
+    if ((flags & ConfigFlag.CONFIG_DNS_FILTER) === 0) return false;
+    config.writeUInt32LE(flags & ~ConfigFlag.CONFIG_DNS_FILTER, configOffset.flags);
+    map.update(key, config);
+    return true;
+  } finally {
+    map.close();
+  }
 }
 
 function dropperWithoutAgent(bpffs: string): Dropper {

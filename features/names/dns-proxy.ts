@@ -42,7 +42,7 @@ interface Options
 
 /**
  * Opens the DNS proxy. While it is not running, queries go directly to the DNS server, except that those of containers
- * with DNS rules wait for it.
+ * with DNS rules wait for it. While a domain is blocked, all wait.
  */
 export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules; gateways: GatewayDns } {
   const { datapath, blockedNames, nameMap, seen } = options;
@@ -83,7 +83,7 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
     for (const fd of redirect.openListeners()) await proxy.listen({ fd });
     for (const socket of redirect.openDatagrams()) datagrams.serve(socket);
     redirect.setFiltering(blockedNames.isActive);
-    answerWaiting(redirect, { datagrams, gateways, rules });
+    answerWaiting(redirect, { blockedNames, datagrams, gateways, rules });
   };
   let repair: Repair | undefined;
   return {
@@ -131,15 +131,18 @@ function openDatagramProxy(
 
 /**
  * Answers the queries that the agent's previous process has left unanswered. It skips containers that have ended, or no
- * longer have DNS rules.
+ * longer need the agent.
  */
 function answerWaiting(
   redirect: DnsRedirect,
-  parts: { datagrams: DatagramProxy; gateways: GatewayDns; rules: DnsRules },
+  parts: { blockedNames: BlockedNames; datagrams: DatagramProxy; gateways: GatewayDns; rules: DnsRules },
 ): void {
-  const { datagrams, gateways, rules } = parts;
+  const { blockedNames, datagrams, gateways, rules } = parts;
   for (const { query, client, server } of redirect.takeUnanswered())
-    if ((gateways.of(client.address, server) ?? rules.of(client.address, server, UDP)) !== undefined)
+    if (
+      blockedNames.isActive ||
+      (gateways.of(client.address, server) ?? rules.of(client.address, server, UDP)) !== undefined
+    )
       orIgnore(() => datagrams.handle(query, client, server));
 }
 

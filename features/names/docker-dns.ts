@@ -94,7 +94,7 @@ class DockerDns {
     return results.includes(false);
   }
 
-  /** Stops answering. Queries of containers with DNS rules then wait, and all others get Docker's answers. */
+  /** Stops answering. Queries that could bypass DNS rules or block lists then wait, and Docker answers the others. */
   close(): void {
     for (const served of this.#served.values()) served.close();
     this.#served.clear();

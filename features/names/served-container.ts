@@ -8,7 +8,7 @@
  * each a `QueryShare`: none of the queries, those over TCP, or all.
  * - `#takenQueries` are those that the agent answers. If there are none, weir only copies Docker's answers.
  * - `#guarded` are those that the filters keep from Docker's server even while the agent is not running, because they
- *   could bypass the rules.
+ *   could bypass the rules. `lists` means all, but only while domains are blocked.
  */
 import { connect } from 'node:net';
 import { monotonicClock } from '../../base/core/index.ts';
@@ -32,7 +32,7 @@ const PORT = 53;
  */
 const HANDOVER_MS = 5000;
 
-export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'nameMap' | 'files'> {
+export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'nameMap' | 'files' | 'endpoints'> {
   dnsRules: DnsRules;
   blockedNames: BlockedNames;
   seen: SeenQueries;
@@ -72,7 +72,7 @@ export class ServedContainer {
   /** The queries that the agent takes in place of Docker's server. */
   #takenQueries: QueryShare = 'none';
   /** The queries that the filters keep from Docker's server. Undefined until the filters are attached. */
-  #guarded: QueryShare | undefined;
+  #guarded: QueryShare | 'lists' | undefined;
   #waitedAt = -Infinity;
 
   constructor(parts: ServingParts, path: string, client: Client) {
@@ -94,6 +94,14 @@ export class ServedContainer {
     return this.servers?.length === 0 && !this.#client.owner.noWorld;
   }
 
+  /** Whether Docker could forward a query for a blocked domain from the host, or through another driver's interface. */
+  get #couldBypassLists(): boolean {
+    const { blockedNames, endpoints, files } = this.#parts;
+    if (!blockedNames.isActive) return false;
+    if (this.servers === undefined) return !files.dnsServers.hasNone(this.#client.owner.containerId);
+    return this.servers.length > 0 || endpoints.isMixed(this.#client.address);
+  }
+
   /** Applies a change of the client or of `servers`. The sockets stay open, so no query is lost. Throws KernelError. */
   update(client: Client): void {
     const { servers } = this;
@@ -101,7 +109,9 @@ export class ServedContainer {
     const share = this.#queriesToTake();
     // Docker would forward such queries from the host, past the rules, so none of them may reach its server.
     const couldBypassRules = servers === undefined ? client.isWaiting : client.hasRules && servers.length > 0;
-    this.#attach(couldBypassRules ? 'all' : share === 'tcp' ? 'tcp' : 'none');
+    if (couldBypassRules) this.#attach('all');
+    else if (this.#couldBypassLists) this.#attach('lists');
+    else this.#attach(share === 'tcp' ? 'tcp' : 'none');
     if (client.isWaiting) this.#waitedAt = monotonicClock.now();
     if (share !== this.#takenQueries) this.#take(share);
     this.#dns?.resume();
@@ -113,7 +123,7 @@ export class ServedContainer {
     this.#takenQueries = 'none';
   }
 
-  #attach(guarded: QueryShare): void {
+  #attach(guarded: QueryShare | 'lists'): void {
     if (guarded === this.#guarded) return;
     this.#parts.resolvers.attach(this.path, { endpointId: this.#client.endpointId, guarded });
     this.#guarded = guarded;

@@ -6,9 +6,18 @@ import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 import { eventually } from '../../base/core/wait.test-support.ts';
-import { answerSize, DatapathObject, decodeAnswer, loadResolver } from '../../bpf/index.ts';
+import {
+  answerSize,
+  ConfigFlag,
+  EMPTY_CONFIG,
+  DatapathObject,
+  decodeAnswer,
+  loadResolver,
+} from '../../bpf/index.ts';
 import { DOCKER_DNS, DockerResolvers, type QueryShare } from '../../network/datapath/index.ts';
 import { hasFeature, KernelError, RingBuffer, testRun } from '../../base/kernel/index.ts';
+import { liftLists } from '../../features/block/load-at-boot.ts';
+import { configure } from '../../network/datapath/config.ts';
 import { Packet } from '../support/packet.ts';
 import { Sandbox } from './sandbox.ts';
 import { scratchBpffs } from './scratch.ts';
@@ -61,7 +70,7 @@ after(async () => {
 
 const node = (script: string): ReturnType<Sandbox['start']> =>
   container.start([process.execPath, '-e', script], ['pipe', 'pipe', 'inherit']);
-const attach = (guarded: QueryShare): void =>
+const attach = (guarded: QueryShare | 'lists'): void =>
   resolvers.attach(container.namespace, { endpointId: ENDPOINT, guarded });
 
 /** Answers as the agent. Returns a function that ends it. */
@@ -123,6 +132,16 @@ test('Docker gets the queries again when the agent has closed its sockets, or ha
   assert.deepEqual(await answers(), all('docker'));
   attach('all');
   resolvers.detach(container.namespace);
+  assert.deepEqual(await answers(), all('docker'));
+});
+
+test('with blocked domains, queries wait also while an agent starts, until the lists are lifted', async () => {
+  object.maps.config.set(0, { ...EMPTY_CONFIG, flags: ConfigFlag.CONFIG_DNS_FILTER });
+  configure(object.maps.config, { masqueradePorts: { first: 1, last: 2 }, uplinks: [] } as never);
+  attach('lists');
+  container.run(['bash', '-c', `printf ${QUERY} >/dev/udp/${DOCKER_DNS}/53`]);
+  await eventually(() => assert.equal(String(resolvers.takeUnanswered(ENDPOINT)[0]?.query), QUERY));
+  assert.match(String(await liftLists({ bpffs: bpffs.path })), /domains lifted/);
   assert.deepEqual(await answers(), all('docker'));
 });
 

@@ -1,5 +1,6 @@
 /** Blocked domains on each way that a query can take, and datagrams to a blocked address. */
 import assert from 'node:assert/strict';
+import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,6 +26,7 @@ const RECEIVER = `require('node:dgram').createSocket('udp4')
   .on('message', (text) => console.log(String(text))).bind(9000, () => console.log('ready'))`;
 
 let segment: Lan | undefined;
+let local: ChildProcess | undefined;
 let outside: LabNamespace;
 const { test } = scene('l7', async (host) => {
   segment = await Lan.start('blocking-lan');
@@ -38,6 +40,7 @@ const { test } = scene('l7', async (host) => {
   await start(host, 'ruled', { network, flags: MOUNT, labels: ['weir.egress=*.ads.example:80'] });
 });
 after(async () => {
+  local?.kill();
   await segment?.[Symbol.asyncDispose]();
 });
 
@@ -101,12 +104,62 @@ test('the check against block lists opens no DNS server that the rules deny', as
   assert.equal(await passesOrDrops('UDP', SERVER, isAnswered), 'dropped');
 });
 
-test.long('a container without rules resolves without the agent, and lists return with it', async (host) => {
+/** The containers of the next tests, whose queries Docker forwards in different ways. */
+const UNRULED = ['free', 'inside', 'mixed', 'loopback'];
+
+/** Sends one query on each way from each container at once, without a second try. Returns the distinct results. */
+async function askOnce(host: LabHost, name: string, seconds: number): Promise<string> {
+  const ask = async (from: string, ...flags: string[]): Promise<string> => {
+    const dig = debianProgram('dig', name, '+tries=1', `+time=${seconds}`, ...flags);
+    return /status: (\w+)/.exec((await host.attemptIn(from, ...dig)).stdout)?.[1] ?? 'none';
+  };
+  const codes = ['+notcp', '+tcp'].flatMap((way) => [
+    ask('free', way, `@${SERVER}`),
+    // Docker gives up on a datagram that it has forwarded after a few seconds, and a slow agent takes longer to start.
+    ...UNRULED.filter((from) => seconds === 1 || way === '+tcp' || ['mixed', 'loopback'].includes(from)).map(
+      (from) => ask(from, way),
+    ),
+  ]);
+  return [...new Set(await Promise.all(codes))].join();
+}
+
+test.long('with blocked domains, queries without rules wait for the next agent', async (host) => {
+  await host.docker('network', 'create', 'a-bridge');
+  for (const name of ['inside', 'mixed'])
+    await start(host, name, { network, flags: [...MOUNT, '--dns', SERVER] });
+  await host.docker('network', 'connect', 'a-bridge', 'mixed');
+  local = host.machine.background([
+    process.execPath,
+    DNS_SERVER,
+    `${BLOCKED}=${TARGET}`,
+    `${ALLOWED}=${TARGET}`,
+  ]);
+  await once(local.stdout!, 'data');
+  await host.setResolvConf('nameserver 127.0.0.1\n');
+  await start(host, 'loopback', { network, flags: MOUNT });
+  await host.setResolvConf(`nameserver ${SERVER}\n`);
+  assert.equal(await askOnce(host, ALLOWED, 30), 'NOERROR');
+
   await host.killAgent();
-  assert.equal(await results(host, 'free', BLOCKED), 'NOERROR');
+  const waiting = Promise.all([BLOCKED, ALLOWED].map((name) => askOnce(host, name, 60)));
+  const meanwhile = await askOnce(host, BLOCKED, 1);
+  const peer = await host.attemptIn('inside', 'nslookup', '-type=a', 'free');
   await host.agent();
-  for (const from of ['free', 'ruled']) assert.equal(await results(host, from, BLOCKED), 'NXDOMAIN');
+  assert.equal(meanwhile, 'none');
+  assert.match(peer.stdout, /^Name:/m);
+  assert.deepEqual(await waiting, ['NXDOMAIN', 'NOERROR']);
 });
+
+test.long(
+  'containers resolve all names after the removal of the package has lifted the lists',
+  async (host) => {
+    await host.killAgent();
+    assert.match(await host.weir('cleanup', '--firewall-only'), /blocked domains lifted/);
+    for (const from of UNRULED) assert.equal(await results(host, from, BLOCKED), 'NOERROR', from);
+    await host.agent();
+    for (const from of ['free', 'ruled']) assert.equal(await results(host, from, BLOCKED), 'NXDOMAIN');
+  },
+);
 
 test.long('blocked domains hold for a DNS server in a container, over IPv6', async (host) => {
   const address = 'fd00:86::53';

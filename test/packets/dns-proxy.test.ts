@@ -124,14 +124,15 @@ for (const { family, web, db, host, unused, world } of CASTS) {
         filter,
         askingDb.payload(Buffer.alloc(32, 4)),
       ),
-      direct(
-        'with blocked domains, queries pass while the agent is away',
-        (rig) => {
-          filter(rig);
-          noAgent(rig);
-        },
-        askingDb,
-      ),
+      {
+        ...denied(
+          'with blocked domains, queries wait for the next agent',
+          askingDb,
+          inOrder(filter, noAgent),
+        ),
+        check: waiting([web.ip, db.ip, ASKED]),
+      },
+      denied('with blocked domains, connections wait for the next agent', toDb, inOrder(filter, noAgent)),
       direct(
         'with blocked domains, queries of pods pass',
         (rig) => {

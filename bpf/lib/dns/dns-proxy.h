@@ -16,7 +16,7 @@
  *
  * While a block list has domains, the agent gets the queries of these other containers over both protocols
  * (`proxy_filters`). It sends those that are not blocked again from the container's namespace, so policy applies to
- * them as usual. Without the agent, they go directly to their server.
+ * them as usual. The agent is then required, as in the first case.
  */
 #pragma once
 #include "../deliver.h"
@@ -152,8 +152,7 @@ static __noinline bool proxy_takes_new(struct __sk_buff *skb, __u32 listens)
 		return false;
 	key.address = context->packet.source;
 	key.port = context->packet.tuple.source_port;
-	if (listens &&
-	    (proxy_filters(context) || (!proxy_is_direct(&context->packet, /* port */ 0) && proxy_has_names(context))))
+	if (listens && !proxy_is_direct(&context->packet, /* port */ 0) && proxy_has_names(context))
 		return !bpf_map_update_elem(&weir_handshake, &key, &one, BPF_ANY);
 	bpf_map_delete_elem(&weir_handshake, &key);
 	return false;
@@ -240,24 +239,20 @@ static __always_inline bool proxy_takes_datagram(struct __sk_buff *skb, const st
 }
 
 /*
- * Whether to redirect a datagram to port 53 for the check against block lists. Other protocols on that port, such as a
- * VPN, are left alone. A fragmented query is lost, because only its first fragment is redirected.
+ * Whether a packet to port 53 may be a query that block lists apply to. Other protocols over UDP, such as a VPN, are
+ * left alone.
  */
-static __noinline bool proxy_takes_filtered(struct __sk_buff *skb)
+static __noinline bool proxy_may_be_query(struct __sk_buff *skb)
 {
 	const struct context *context = context_get();
-	struct client_port key = {};
 	struct dns_header header;
 
 	if (!context || context->packet.fragment == FRAGMENT_LATER || !is_forwardable(&context->packet.destination))
 		return false;
-	if (bpf_skb_load_bytes(skb, context->packet.l4 + DNS_MESSAGE, &header, sizeof(header)) < 0 ||
-	    (header.flags & bpf_htons(DNS_RESPONSE | DNS_OPCODE)) || header.questions != bpf_htons(1))
-		return false;
-	key.address = context->packet.source;
-	key.port = context->packet.tuple.source_port;
-	key.protocol = IPPROTO_UDP;
-	return !bpf_map_lookup_elem(&weir_direct, &key) && proxy_takes_datagram(skb, &context->packet, &key);
+	if (!is_dns(&context->packet))
+		return is_dns_stream(&context->packet);
+	return !bpf_skb_load_bytes(skb, context->packet.l4 + DNS_MESSAGE, &header, sizeof(header)) &&
+	       !(header.flags & bpf_htons(DNS_RESPONSE | DNS_OPCODE)) && header.questions == bpf_htons(1);
 }
 
 /* Stores a container's UDP query until it is answered, or deletes the query that the agent's datagram answers. */

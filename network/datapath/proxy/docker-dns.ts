@@ -54,9 +54,12 @@ export class DockerResolvers {
 
   /**
    * Attaches or replaces the filters, which outlast this process. Queries that are `guarded` never reach Docker's server: they
-   * wait while the agent has no socket for them.
+   * wait while the agent has no socket for them. `lists` guards all queries, but only while domains are blocked.
    */
-  attach(sandbox: string, { endpointId, guarded }: { endpointId: number; guarded: QueryShare }): void {
+  attach(
+    sandbox: string,
+    { endpointId, guarded }: { endpointId: number; guarded: QueryShare | 'lists' },
+  ): void {
     const egress = this.#object.program('resolver_egress');
     const ingress = this.#object.program(`guard_${guarded}`);
     inNetworkNamespace(sandbox, () => attachClsactWithClass({ egress, ingress }, LOOPBACK, endpointId));
