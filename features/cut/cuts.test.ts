@@ -49,6 +49,7 @@ function host(): { cuts: Cuts; policy: PolicyRepository; ended: string[] } {
     policy,
     ps: { list, listHere: list },
     policyLabels: { follow: async () => {} },
+    formerNames: { update: async () => {} },
     audited: (_call, _event, change) => change(),
     questions: { others: ['b'], ask: () => Promise.reject(new Error('down')), handle: () => {} },
     connected: () => [{ id: '', name: 'twin', node: 'b' }],

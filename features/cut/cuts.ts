@@ -7,6 +7,7 @@ import type { Questions } from '../../cluster/index.ts';
 import type { PolicyLabels } from '../../network/endpoint/index.ts';
 import type { AuditedChange, PolicyRepository } from '../../network/index.ts';
 import { cutNames, type Ps } from '../ps/index.ts';
+import type { FormerNames } from './former-names.ts';
 import { cutRules, storeCuts } from './rules.ts';
 import { findTarget, targetNames, type TargetSources } from './targets.ts';
 
@@ -20,6 +21,7 @@ export interface CutSources extends TargetSources {
   ps: Pick<Ps, 'list'> & { listHere(): Promise<api.ContainerList> };
   policy: PolicyRepository;
   policyLabels: Pick<PolicyLabels, 'follow'>;
+  formerNames: Pick<FormerNames, 'update'>;
   audited: AuditedChange;
   questions: Pick<Questions, 'others' | 'ask' | 'handle'>;
   /** Ends what the datapath cannot, for this host's containers with these names. */
@@ -110,12 +112,15 @@ export class Cuts {
   }
 
   async #completeHere({ names, revision }: StoredCut): Promise<Report> {
-    const { policy, policyLabels, endConnections, ps } = this.#sources;
+    const { policy, policyLabels, endConnections, ps, formerNames, connected, existing } = this.#sources;
     await policy.wait(revision, REVISION_MS, new AbortController().signal);
     // The rule selects a container only when its name has become part of its identity.
     await policyLabels.follow(cutRules(names));
     endConnections(names);
-    return ps.listHere();
+    // The report already says if Docker does not answer. Containers of other hosts have no ID here.
+    const [report, ofDocker] = await Promise.all([ps.listHere(), existing().catch(() => [])]);
+    await formerNames.update([...connected().filter(({ id }) => id !== ''), ...ofDocker]);
+    return report;
   }
 }
 

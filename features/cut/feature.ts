@@ -1,5 +1,5 @@
 /** Connects `weir cut`, which denies all traffic of a container and ends its connections, to the agent. */
-import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
+import { defineSubsystem, type Feature, storeSubsystem } from '../../base/feature/index.ts';
 import { endConnections, inNetworkNamespace } from '../../base/kernel/index.ts';
 import { questionsSubsystem } from '../../cluster/feature.ts';
 import { dockerSubsystem } from '../../driver/feature.ts';
@@ -17,6 +17,7 @@ import {
 import { psSubsystem } from '../ps/feature.ts';
 import { cutNames } from '../ps/index.ts';
 import { Cuts, type CutSources } from './cuts.ts';
+import { FormerNames } from './former-names.ts';
 import { cutRules, storeCuts } from './rules.ts';
 
 const DOCKER_MS = 5_000;
@@ -24,28 +25,32 @@ const DOCKER_MS = 5_000;
 /** Cuts the new name of a container that is renamed while it is cut. The datapath has the old name until `join` resolves. */
 const renamesSubsystem = defineSubsystem({
   name: 'cuts of renamed containers',
-  needs: [extensionsSubsystem, datapathSubsystem, policySubsystem, policyLabelsSubsystem],
+  needs: [storeSubsystem, extensionsSubsystem, datapathSubsystem, policySubsystem, policyLabelsSubsystem],
   precedes: [endpointsSubsystem],
-  open: ({ extensions, datapath, policy, policyLabels }) => {
+  open: async ({ store, log, extensions, datapath, policy, policyLabels }) => {
+    const formerNames = await FormerNames.open({ store, log, cutNames: () => cutNames(policy.rules) });
     extensions.memberships.push((next) => ({
       join: async (member) => {
-        const name = member.containerName;
-        const former = datapath.endpoints.select([member.key])[0]?.owner?.containerName ?? name;
+        const { containerId: id, containerName: name } = member;
+        const former =
+          formerNames.of(id) ?? datapath.endpoints.select([member.key])[0]?.owner?.containerName ?? name;
         if (former !== name && cutNames(policy.rules).includes(former)) {
           await storeCuts(policy, [name], 'add');
           await policyLabels.follow(cutRules([name]));
         }
         await next.join(member);
+        await formerNames.update([{ id, name }]);
       },
       leave: (key) => next.leave(key),
     }));
-    return {};
+    return { formerNames, serve: () => void policy.onChange.add(() => void formerNames.update()) };
   },
 });
 
 const cutsSubsystem = defineSubsystem({
   name: 'cuts',
   needs: [
+    renamesSubsystem,
     questionsSubsystem,
     extensionsSubsystem,
     dockerSubsystem,
@@ -98,4 +103,4 @@ const cutsSubsystem = defineSubsystem({
   },
 });
 
-export const cutFeature: Feature = { subsystems: [renamesSubsystem, cutsSubsystem] };
+export const cutFeature: Feature = { subsystems: [cutsSubsystem] };

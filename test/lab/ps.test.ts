@@ -120,6 +120,19 @@ test('a cut holds after the container is recreated or renamed, until it is undon
   await until('web reaches db', () => reaches(host, 'web', db));
 });
 
+test('a cut holds for a container that is renamed while it is stopped', async (host) => {
+  await cut(host, 'db');
+  await other.docker('stop', '-t', '0', 'db');
+  await other.docker('rename', 'db', 'evidence');
+  await other.docker('start', 'evidence');
+  db = await addressOf(other, 'evidence', 'shop');
+  await eventually(async () => assert.equal((await listed(host, 'evidence')).egress.state, 'cut'));
+  assert.ok(await isDropped(other, 'evidence', await addressOf(host, 'web', 'shop')));
+  await host.weir('cut', '--undo', 'db', 'evidence');
+  await other.docker('rename', 'evidence', 'db');
+  await until('web reaches db', () => reaches(host, 'web', db));
+});
+
 test('a cut with a way around it fails, and shows in the status', async (host) => {
   await host.docker('network', 'connect', 'plain', 'web');
   const { code, stdout, stderr } = await host.attemptWeir('cut', 'web');
