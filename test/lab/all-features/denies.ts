@@ -89,6 +89,19 @@ export function failsByName(from: string, url: string): Attempt {
   };
 }
 
+/** The query gets NXDOMAIN. Without an agent it waits, for which there is no event, so it only must get no address. */
+export function isUnresolved(from: string, ...nameAndServer: string[]): Attempt {
+  return (site) =>
+    prove(
+      (seconds) =>
+        site.workload.attempt(from, ['nslookup', '-type=a', `-timeout=${seconds}`, ...nameAndServer]),
+      ({ stdout }) => {
+        assert.doesNotMatch(stdout, /^Name:/m);
+        return site.withoutAgent.size > 0 || stdout.includes('NXDOMAIN');
+      },
+    );
+}
+
 /** For rules without events: the client gets no handshake, and is refused or the number that `count` returns grows. */
 export function isCounted(
   count: (site: Site) => Promise<number>,

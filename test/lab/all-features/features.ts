@@ -11,6 +11,7 @@ import { writePreset } from '../preset-lab.ts';
 import { until } from '../run.ts';
 import { runSandbox } from '../sandbox-lab.ts';
 import { ALLOWED_SECONDS, getsForbidden, kcatIn, passes, sharesPorts } from './attempts.ts';
+import { BLOCKING } from './blocking.ts';
 import { addFloatingCounters, blockList, floatingPort, hostFirewall, userChain } from './counters.ts';
 import { fails, failsByName, isCounted, kafkaFails } from './denies.ts';
 import { INTERCEPTION } from './interception.ts';
@@ -365,6 +366,7 @@ export const FEATURES: readonly Feature[] = [
       'the reply of a server': isCounted(blockList, 'near', `http://${BLOCKED}/`),
     },
   },
+  ...BLOCKING,
   MESH,
   {
     name: 'flows and metrics',
