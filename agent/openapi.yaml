@@ -1125,6 +1125,7 @@ paths:
           }
         - { $ref: '#/components/parameters/BlockInbound' }
         - { $ref: '#/components/parameters/BlockPorts' }
+        - { $ref: '#/components/parameters/BlockAllHosts' }
         - { $ref: '#/components/parameters/RollbackSeconds' }
       requestBody:
         required: true
@@ -1150,6 +1151,7 @@ paths:
         - { name: force, in: query, description: Also cut open SSH connections, schema: { type: boolean } }
         - { $ref: '#/components/parameters/BlockInbound' }
         - { $ref: '#/components/parameters/BlockPorts' }
+        - { $ref: '#/components/parameters/BlockAllHosts' }
         - { $ref: '#/components/parameters/RollbackSeconds' }
       requestBody:
         required: true
@@ -1167,6 +1169,7 @@ paths:
       summary: Delete all entries of a block list
       parameters:
         - { name: id, in: path, required: true, description: Name of the list, schema: { type: string } }
+        - { $ref: '#/components/parameters/BlockAllHosts' }
       responses:
         '200':
           description: The change, which is in force
@@ -1476,6 +1479,11 @@ components:
       in: query
       description: Make the change although it cuts an SSH connection
       schema: { type: boolean }
+    BlockAllHosts:
+      name: allHosts
+      in: query
+      description: Repeat the change on the other hosts of the cluster
+      schema: { type: boolean }
     BlockInbound:
       name: inbound
       in: query
@@ -1728,6 +1736,19 @@ components:
         added: { type: integer }
         removed: { type: integer }
         warnings: { type: array, items: { type: string } }
+        otherHosts:
+          type: array
+          description: Only in a cluster
+          items: { $ref: '#/components/schemas/BlockHostChange' }
+    BlockHostChange:
+      type: object
+      additionalProperties: false
+      required: [node, state, messages]
+      properties:
+        node: { type: string }
+        state: { type: string, enum: [changed, unchanged, unconfirmed] }
+        messages:
+          { type: array, description: 'Its warnings, or why it has not confirmed', items: { type: string } }
     BlockCheck:
       type: object
       additionalProperties: false

@@ -151,9 +151,9 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   },
   {
     name: 'scene "cluster"',
-    files: 'cluster-trace ps requests span',
+    files: 'blocked-everywhere cluster-trace ps requests span',
     sharesProcess: 'by default',
-    concerns: `${CLUSTER} ${PROXY} features/cut features/ps features/trace`,
+    concerns: `${CLUSTER} ${PROXY} features/block features/cut features/ps features/trace`,
   },
   // Its bridge with IPv6 makes dockerd turn the host into a router, so no other file may follow it there.
   { name: 'adopt', files: 'adopt', peers: 'dockerd-28', concerns: 'features/adopt' },

@@ -515,6 +515,7 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
       publicOnly: c.single(c.flag),
       inbound: c.single(c.flag),
       ports: c.single(c.checked(c.text(0, 512))),
+      allHosts: c.single(c.flag),
       rollbackSeconds: c.single(c.decimal(1, 86400)),
     },
   },
@@ -524,10 +525,16 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
       force: c.single(c.flag),
       inbound: c.single(c.flag),
       ports: c.single(c.checked(c.text(0, 512))),
+      allHosts: c.single(c.flag),
       rollbackSeconds: c.single(c.decimal(1, 86400)),
     },
     body: BlockEdit,
     bodyBytes: 16777216,
+  },
+  deleteBlockList: {
+    query: {
+      allHosts: c.single(c.flag),
+    },
   },
   editBlockExemptions: {
     query: {

@@ -62,6 +62,14 @@ export interface BlockChange {
   added: number;
   removed: number;
   warnings: string[];
+  /** Only in a cluster */
+  otherHosts?: BlockHostChange[];
+}
+export interface BlockHostChange {
+  node: string;
+  state: 'changed' | 'unchanged' | 'unconfirmed';
+  /** Its warnings, or why it has not confirmed */
+  messages: string[];
 }
 export interface BlockCheck {
   address: string;
@@ -2508,19 +2516,19 @@ export interface Operations {
   };
   importBlockList: {
     id: string;
-    query: { seconds?: number; force?: boolean; allowEmpty?: boolean; name?: string; files?: string[]; set?: boolean; publicOnly?: boolean; inbound?: boolean; ports?: string; rollbackSeconds?: number };
+    query: { seconds?: number; force?: boolean; allowEmpty?: boolean; name?: string; files?: string[]; set?: boolean; publicOnly?: boolean; inbound?: boolean; ports?: string; allHosts?: boolean; rollbackSeconds?: number };
     body: Uint8Array;
     result: BlockChange;
   };
   editBlockList: {
     id: string;
-    query: { seconds?: number; force?: boolean; inbound?: boolean; ports?: string; rollbackSeconds?: number };
+    query: { seconds?: number; force?: boolean; inbound?: boolean; ports?: string; allHosts?: boolean; rollbackSeconds?: number };
     body: BlockEdit;
     result: BlockChange;
   };
   deleteBlockList: {
     id: string;
-    query: Record<string, never>;
+    query: { allHosts?: boolean };
     body: undefined;
     result: BlockChange;
   };

@@ -64,3 +64,16 @@ test('weir block exempt add prints the warnings about the exemptions', async () 
   const { code, err } = await agent.weir('block exempt add 0.0.0.0/0');
   assert.deepEqual([code, err], [0, 'Warning: too wide\n']);
 });
+
+test('in a cluster, weir block says that it changed only this host, or fails with the silent hosts', async () => {
+  const add = async (state: string): Promise<Ran> => {
+    const otherHosts = [{ node: 'b', state, messages: ['down'] }];
+    const change = { list: 'manual', entries: 1, added: 1, removed: 0, warnings: [], otherHosts };
+    await using agent = await fakeAgent({ 'PATCH /v1/block/lists/manual': change });
+    return await agent.weir('block add 20.0.0.1');
+  };
+  const [alone, silent] = [await add('unchanged'), await add('unconfirmed')];
+  assert.deepEqual([alone.code, silent.code], [0, 1]);
+  assert.match(alone.err, /only this host/);
+  assert.match(silent.err, /not confirmed by b \(down\)/);
+});

@@ -39,6 +39,7 @@ const MAX_LINES = 2_200_000;
 const MAX_FILES = 32;
 const LINE_FEED = 0x0a;
 const FORCE = 'also block the client of an open SSH connection';
+const ALL_HOSTS = 'make the change on each host of the cluster';
 const ENTRIES = 'addresses, CIDRs, ranges as FIRST-LAST, or domains with their subdomains';
 const DOMAIN_NOTE = `Containers on this host's weir networks cannot resolve blocked domains. This does not stop DNS over
 HTTPS or TLS, a proxy, an alias (CNAME), or connections to an address that a container already knows.
@@ -50,6 +51,7 @@ interface Options extends OutputOptions {
   for?: number;
   force?: true;
   all?: true;
+  allHosts?: true;
   allowEmpty?: true;
   set?: true;
   publicOnly?: true;
@@ -68,6 +70,7 @@ function importQuery(options: Options): NonNullable<ApiRequest<'importBlockList'
   const { force, allowEmpty, set, publicOnly, inbound, ports } = options;
   return {
     seconds: options.for,
+    allHosts: options.allHosts,
     rollbackSeconds: options.rollback,
     force,
     allowEmpty,
@@ -185,11 +188,29 @@ async function change<Id extends 'importBlockList' | 'editBlockList' | 'deleteBl
     context.io.err(
       `The change is rolled back in ${durationText(options.rollback)} unless you run \`weir policy confirm\`.\n`,
     );
+  reportOtherHosts(context.io, result);
+}
+
+/** Says which hosts of a cluster have the change. Throws if one was asked, and has not confirmed it. */
+function reportOtherHosts(io: Io, { otherHosts = [] }: api.BlockChange): void {
+  const hosts = (wanted: api.BlockHostChange['state']): api.BlockHostChange[] =>
+    otherHosts.filter(({ state }) => state === wanted);
+  if (hosts('unchanged').length > 0)
+    io.err('Changed only this host. Add --all-hosts for the whole cluster.\n');
+  for (const { node, messages } of hosts('changed'))
+    for (const line of [`Also changed on ${node}.`, ...messages.map((each) => `Warning: ${node}: ${each}`)])
+      io.err(`${printable(line)}\n`);
+  const failed = hosts('unconfirmed').map(({ node, messages }) => `${node} (${messages.join('; ')})`);
+  if (failed.length > 0)
+    throw new CommandError(printable(`changed on this host, but not confirmed by ${failed.join(', ')}`), {
+      hint: 'repeat the command when the cause is gone',
+    });
 }
 
 /** Adds the options of the commands that block. */
 function withBlocking(command: Command): Command {
   return withRollback(withOutput(command))
+    .option('--all-hosts', ALL_HOSTS)
     .option('--inbound', 'block only new inbound connections, so that replies pass')
     .option('--ports <ports>', 'block only these ports of the host, such as 22,8000-8100/tcp');
 }
@@ -243,11 +264,15 @@ function addChanges(group: Command, context: Context): void {
     .argument('[entries...]', 'as they were added')
     .option('--list <name>', 'the list', 'manual')
     .option('--all', 'delete the whole list')
+    .option('--all-hosts', ALL_HOSTS)
     .option('--force', 'delete from a set although that cuts an open SSH connection')
-    .action((entries: string[], { all, force }: Options, command: Command) => {
+    .action((entries: string[], { all, allHosts, force }: Options, command: Command) => {
       if ((all === true) === entries.length > 0) throw usage('give either entries or --all');
-      if (all) return change(context, command, 'deleteBlockList');
-      return change(context, command, 'editBlockList', { query: { force }, body: { delete: entries } });
+      if (all) return change(context, command, 'deleteBlockList', { query: { allHosts } });
+      return change(context, command, 'editBlockList', {
+        query: { force, allHosts },
+        body: { delete: entries },
+      });
     });
   withBlocking(group.command('import'))
     .description('replace a list by the entries of one or more files')

@@ -29,6 +29,7 @@ import {
   storeSubsystem,
 } from '../../base/feature/index.ts';
 import { hasFeature } from '../../base/kernel/index.ts';
+import { questionsSubsystem } from '../../cluster/feature.ts';
 import { clusterSettings } from '../../cluster/settings.ts';
 import { datapathSubsystem, extensionsSubsystem } from '../../network/feature.ts';
 import type { NetworkConfig } from '../../network/settings.ts';
@@ -40,10 +41,12 @@ import { Bouncer } from './crowdsec/bouncer.ts';
 import { DomainLists } from './domains/domain-lists.ts';
 import { Dropper } from './dropper/dropper.ts';
 import type { Needed } from './exemptions.ts';
+import { applyChange, type ListChange } from './list-change.ts';
 import { BLOCK_FOLDER } from './list-files.ts';
 import type { ListStore } from './list-store.ts';
 import { liftLists } from './load-at-boot.ts';
-import { splitFiles } from './parse/split-files.ts';
+import { OtherHosts } from './other-hosts.ts';
+import { invalidList } from './parse/entry.ts';
 import { blockSettings } from './settings.ts';
 import { StoredLists } from './stored-lists.ts';
 
@@ -97,6 +100,7 @@ const NEEDS = [
   domainsSubsystem,
   blockSettings,
   clusterSettings,
+  questionsSubsystem,
   auditLogSubsystem,
   storedListsSubsystem,
   extensionsSubsystem,
@@ -122,6 +126,9 @@ export const blockSubsystem = defineSubsystem({
     });
     const { store } = blockLists;
     const all = new AllLists(blockLists, inputs.domains);
+    const others = new OtherHosts(inputs.questions, (change, body) =>
+      applyChange(all, change, body, (line) => inputs.auditLog.write({ origin: 'cluster' }, line)),
+    );
     for (const event of [datapath.hosts.onChange, datapath.balancer.onPublished])
       event.add(() => store.noteChange());
     offerRollback(inputs, store);
@@ -140,7 +147,7 @@ export const blockSubsystem = defineSubsystem({
     return {
       blockLists,
       domainLists: inputs.domains,
-      routes: blockRoutes(all),
+      routes: blockRoutes(all, others),
       metrics: () => blockMetrics(all, stored),
       comparisons: store.comparisons(),
       status: { block: () => all.status(), crowdsec: () => bouncer?.status() },
@@ -219,6 +226,8 @@ function openDropper({ config, datapath }: Inputs): Dropper {
   });
 }
 
+type ChangeCall = Pick<Call<'importBlockList'>, 'id' | 'query' | 'audit' | 'request'>;
+
 /** Returns the API routes. The audit log gets only the changes of `weir block`: CrowdSec records its own decisions. */
 export function blockRoutes(
   lists: Pick<
@@ -233,28 +242,33 @@ export function blockRoutes(
     | 'exemptions'
     | 'exemptionWarnings'
   >,
+  others?: OtherHosts,
 ): Routes {
+  const change = async (
+    call: ChangeCall,
+    what: Pick<ListChange, 'how' | 'entries'>,
+  ): Promise<api.BlockChange> => {
+    const { id: list, query, audit } = call;
+    if (query.allHosts === true && query.rollbackSeconds !== undefined)
+      throw invalidList('--rollback does not work with --all-hosts', 'try the change on one host first');
+    const [wanted, copy]: [ListChange, Buffer[]] = [{ ...what, list, query }, []];
+    const result = await applyChange(lists, wanted, readBody(call, copy), audit);
+    return others?.exist ? { ...result, otherHosts: await others.repeat(wanted, copy) } : result;
+  };
   return {
     listBlockLists: () => lists.lists(),
     getBlockList: ({ id }) => lists.entries(id),
     checkBlock: ({ query }) => lists.check(query.address),
-    deleteBlockList: (call) => logged(call, 'block.delete', lists.delete(call.id, 'all', call.query)),
+    deleteBlockList: (call) => change(call, { how: 'delete' }),
     editBlockList: (call) => {
       const [how, entries] = readEdit(call.body());
-      const event = how === 'add' ? 'block.add' : 'block.delete';
-      return logged(call, event, lists[how](call.id, entries, call.query), entries);
+      return change(call, { how, entries });
     },
-    importBlockList: async (call) => {
-      const { name = 'the body', files = [] } = call.query;
-      const chunks = call.request.iterator({ destroyOnReturn: false });
-      try {
-        const sources = files.length === 0 ? { name, chunks } : splitFiles(chunks, files);
-        return await logged(call, 'block.import', lists.import(call.id, sources, call.query));
-      } finally {
-        await chunks.return?.();
-      }
-    },
-    listBlockExemptionWarnings: () => lists.exemptionWarnings(),
+    importBlockList: (call) => change(call, { how: 'import' }),
+    listBlockExemptionWarnings: () => [
+      ...lists.exemptionWarnings(),
+      ...(others?.exist ? ['exemptions apply only to this host: repeat the command on the others'] : []),
+    ],
     listBlockExemptions: () => lists.exemptions(),
     editBlockExemptions: async ({ body, query, audit }) => {
       const [how, entries] = readEdit(body());
@@ -271,30 +285,12 @@ function readEdit({ add, delete: gone }: api.BlockEdit): ['add' | 'delete', stri
   throw badRequest('$ must have either add or delete');
 }
 
-/** Waits for a change, and writes it to the audit log if it succeeds. */
-async function logged(
-  { audit, query }: Pick<Call<'importBlockList'>, 'audit' | 'query'>,
-  event: string,
-  change: Promise<api.BlockChange>,
-  entries?: readonly string[],
-): Promise<api.BlockChange> {
-  const result = await change;
-  const { list, added, removed } = result;
-  audit({
-    event,
-    list,
-    entries,
-    file: query.name,
-    added,
-    removed,
-    seconds: query.seconds,
-    force: query.force,
-    set: query.set,
-    inbound: query.inbound,
-    ports: query.ports,
-    rollbackSeconds: query.rollbackSeconds,
-  });
-  return result;
+/** Yields the body of a request, and adds it to `copy` if other hosts need it. */
+async function* readBody({ request, query }: ChangeCall, copy: Buffer[]): AsyncGenerator<Buffer> {
+  for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+    if (query.allHosts === true) copy.push(Buffer.from(chunk));
+    yield chunk;
+  }
 }
 
 export const blockFeature: Feature<NetworkConfig> = {
