@@ -26,6 +26,7 @@ import {
 import type { AuditedChange } from '../../network/index.ts';
 import { monitorSubsystem } from '../../observe/feature.ts';
 import { namedBy } from '../../observe/index.ts';
+import { learnedNamesSubsystem } from '../names/feature.ts';
 import { notifySubsystem } from '../notify/feature.ts';
 import { psSubsystem } from '../ps/feature.ts';
 import { suggestionsSubsystem } from '../suggest/feature.ts';
@@ -67,6 +68,7 @@ const protectSubsystem = defineSubsystem({
     policySubsystem,
     networkApiSubsystem,
     monitorSubsystem,
+    learnedNamesSubsystem,
     suggestionsSubsystem,
     psSubsystem,
   ],
@@ -83,6 +85,15 @@ const protectSubsystem = defineSubsystem({
           .flatMap(({ owner }) =>
             owner?.containerName ? { name: owner.containerName, labels: owner.labels } : [],
           ),
+      hasResolved: (endpointId, name, address) => {
+        const container = datapath.endpoints.list().find((each) => each.endpointId === endpointId)
+          ?.owner?.containerId;
+        if (container === undefined) return true; // It has ended, and its flow is all that is known.
+        return (
+          inputs.connections.resolved.namesOf(container, address).includes(name) ||
+          inputs.learnedNames.has({ container, name, address })
+        );
+      },
       listContainers: async () => (await ps.list()).containers,
       surroundings: () => ({
         hasLabels: config.policyLabels === 'on',

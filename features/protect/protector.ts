@@ -23,7 +23,7 @@ import {
 } from './protection.ts';
 import { findChoices } from './review/choices.ts';
 import { entryViews, mergeEntries, planDecision, withOneForScanners } from './review/decisions.ts';
-import { OpenEntries, type OpenEntry } from './review/open-entries.ts';
+import { type EntrySources, OpenEntries, type OpenEntry } from './review/open-entries.ts';
 import { lineText, type Surroundings, withProtection } from './stored-rules.ts';
 
 const QUESTION = 'review';
@@ -36,10 +36,9 @@ const NOTHING_SEEN: Seen = {
   coveredSeconds: 0,
 };
 
-export interface ProtectorSources extends ViewSources {
+export interface ProtectorSources extends ViewSources, Pick<EntrySources, 'members' | 'hasResolved'> {
   policy: PolicyRepository;
   questions: Pick<Questions, 'others' | 'handle' | 'askIfKnown'>;
-  members(): Member[];
   listContainers(): Promise<api.ListedContainer[]>;
   collectSeen(seconds: number): Promise<Seen>;
   surroundings(): Surroundings;
@@ -71,6 +70,7 @@ export class Protector {
       view: () => this.view(),
       revision: () => sources.policy.revision,
       members: () => sources.members(),
+      hasResolved: (...query) => sources.hasResolved(...query),
       keepMs: sources.historySeconds * 1000,
     });
     sources.questions.handle(QUESTION, () => this.report());

@@ -51,6 +51,7 @@ export class Site {
       context,
       rulesOf: (labels) => this.#declared.of(labels),
       members: () => [...this.members.values()],
+      hasResolved: () => true,
       listContainers: async () => this.listed,
       collectSeen: async () => {
         await Promise.all(Array.from(hosts.values(), (answer) => answer()));

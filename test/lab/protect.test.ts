@@ -87,6 +87,8 @@ test('a redeployed service keeps its rules, and a new one is denied and reported
   assert.ok(await isDropped(host, DB, PUBLIC, 8000));
   assert.ok(await isDropped(host, 'shop-worker-1', PUBLIC, 8000));
   await entryId(host, 'denied shop/worker (new service)');
+  // Only web has resolved a name to this address.
+  await entryId(host, `denied shop/worker ${PUBLIC} 8000/tcp`);
 });
 
 test('status warns when a service of an enforced project is on a bridge, and --off opens the project', async (host) => {
