@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -163,4 +163,14 @@ test('an override that has vanished is written again without new traffic, and ca
   assert.equal((await agent.weir('policy suggest --forget')).code, 2);
   assert.match((await agent.weir('policy suggest --forget --project shop')).out, /^Forgot/);
   assert.deepEqual(recorded().services, []);
+});
+
+test('a second run writes to the file of the first, although the project does not name it yet', async (t) => {
+  const { target, run, read, recorded } = await shop(t);
+  await run({ web: ['db:1'] });
+  const unread = target.replace('override', 'weir');
+  renameSync(target, unread);
+  for (const service of recorded().services) service.path = unread;
+  await run({ web: ['db:2'] });
+  assert.match(read(unread), /db:1\/tcp, db:2\/tcp/);
 });

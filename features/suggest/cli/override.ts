@@ -91,14 +91,20 @@ async function readConfig(project: compose.Project, io: Io): Promise<Pick<Target
  * Compose command would read one, or else the user's last file.
  */
 function chooseFile(
-  { files, namedBy }: compose.Project,
+  { files, namedBy, folder }: compose.Project,
   options: OverrideOptions,
   written: Target['written'],
 ): Pick<Target, 'path' | 'isInPlace'> {
   const isRecorded = (file: string): boolean => written?.services.some(({ path }) => path === file) === true;
   const isKnown = (file: string): boolean =>
     isRecorded(file) || compose.isSuggestedInto(compose.readText(file));
-  const known = typeof options.override === 'string' ? resolve(options.override) : files.findLast(isKnown);
+  // Until the next `up`, the containers do not name the file that weir has written.
+  const unread =
+    written?.folder === folder
+      ? written.services.map(({ path }) => path).findLast((path) => existsSync(path))
+      : undefined;
+  const known =
+    typeof options.override === 'string' ? resolve(options.override) : (files.findLast(isKnown) ?? unread);
   if (known !== undefined)
     return {
       path: known,
