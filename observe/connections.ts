@@ -78,7 +78,7 @@ function connectionKey(seen: SeenConnection): string {
   const { other, resolved } = seen;
   const port = `${seen.direction} ${seen.protocol} ${seen.port}`;
   const peer = `${seen.peer} ${other?.project} ${other?.subject} ${other?.isService} ${seen.isAway}`;
-  return `${peer} ${resolved?.address} ${resolved?.name} ${port} ${seen.hasRequestRules}`;
+  return `${peer} ${resolved?.address} ${resolved?.name} ${port} ${seen.hasRequestRules} ${seen.foreignAnswer}`;
 }
 
 const subjectKey = ({ project, subject, isService }: SeenConnection): string =>

@@ -64,6 +64,8 @@ export interface SeenConnection extends ConnectionEnds {
   lastSeen: number;
   /** Set if the peer is a DNS name that was only looked up, because the connections to it went to a container. */
   isLookup?: true;
+  /** Set if the peer is a DNS server that is not configured for the container: whether its answer had addresses. */
+  foreignAnswer?: 'addresses' | 'other';
   /** Rules that allow the requests that were seen. */
   requests?: { http?: HttpRule[]; kafka?: KafkaRule[] };
   /** The SNI, if these requests were inside TLS. */

@@ -14,3 +14,4 @@ export { ProxiedNames, type ProxyExceptions } from './rules/proxied-names.ts';
 export { refusedNames, allowedProxies } from './allowed-proxies.ts';
 
 export { relayedEvent } from './rules/denied-query.ts';
+export { serversAt } from './rules/dns-server.ts';

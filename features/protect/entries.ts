@@ -1,7 +1,7 @@
 /**
- * The entries in the lists of `weir protect`. They are those of the labels `weir.ingress` and `weir.egress`, and two more
- * that only a policy file can express: the peer `internet` for all public addresses, and `PEER/icmp` for ping. Containers
- * are always written in their exact form, such as `db@shop`, so `internet` is never the name of one.
+ * The entries in the lists of `weir protect`. They are those of the labels `weir.ingress` and `weir.egress`, and three more
+ * that only a policy file can express: the peer `internet` for all public addresses, `PEER/icmp` for ping, and
+ * `ANY_NAME`. Containers are always written in their exact form, such as `db@shop`, so `internet` is never one.
  */
 import {
   addressFromNumber,
@@ -31,6 +31,10 @@ export const ALL_LOOKUPS = 'world:53';
 /** Allows nothing, but records that a service is known. */
 export const NOTHING = 'none';
 
+/** After a DNS name and its port, this word turns off the check of the SNI or the HTTP host. */
+export const ANY_NAME = ' any-name';
+
+export const isUnchecked = (entry: string): boolean => entry.endsWith(ANY_NAME);
 export const isPing = (entry: string): boolean => splitItem(entry).protocol === 'icmp';
 export const isInternet = (entry: string): boolean => splitItem(entry).peer === INTERNET;
 export const isDnsEntry = (entry: string): boolean => isPeerName(splitItem(entry).peer);
@@ -59,7 +63,9 @@ export function toItems(
   internet: CidrRange[],
 ): EgressItem[] {
   const parse = (list: readonly string[]): EgressItem[] =>
-    list.length === 0 ? [] : (ruleOfTexts({}, { [direction]: list.join('\n') })[direction] ?? []);
+    list.length === 0
+      ? []
+      : (ruleOfTexts({}, { [direction]: list.join('\n').replaceAll(ANY_NAME, '') })[direction] ?? []);
   const isSpecial = (entry: string): boolean => isPing(entry) || isInternet(entry);
   const special = entries.filter(isSpecial).flatMap((entry) => {
     const [item = {}, ...lookups] = parse([isPing(entry) ? splitItem(entry).peer : entry]);

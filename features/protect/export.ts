@@ -2,7 +2,7 @@
 import type { api } from '../../base/core/index.ts';
 import { namedBy } from '../../observe/index.ts';
 import { type CidrRange, DENY_KEY } from '../../policy/index.ts';
-import { isPing, NOTHING, toLabelEntries } from './entries.ts';
+import { isPing, isUnchecked, NOTHING, toLabelEntries } from './entries.ts';
 import {
   DIRECTIONS,
   findScope,
@@ -45,7 +45,7 @@ export function exportLabels(
 function omission({ action, entry, until }: Line): string | undefined {
   if (until !== undefined) return 'which is temporary';
   if (action === 'extend') return 'which belongs to its own label or imported rule';
-  return isPing(entry) ? 'because a label cannot name ping' : undefined;
+  return isPing(entry) || isUnchecked(entry) ? 'which a label cannot express' : undefined;
 }
 
 function toLabels(lines: readonly Line[], internet: readonly CidrRange[]): Record<string, string> {

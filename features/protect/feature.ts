@@ -23,19 +23,21 @@ import {
   policyLabelsSubsystem,
   policySubsystem,
 } from '../../network/feature.ts';
-import type { AuditedChange } from '../../network/index.ts';
+import { type AuditedChange, POLICY_KEY, readLargeState } from '../../network/index.ts';
 import { monitorSubsystem } from '../../observe/feature.ts';
 import { namedBy } from '../../observe/index.ts';
+import { multiHostSubsystem } from '../multi-host/feature.ts';
 import { learnedNamesSubsystem } from '../names/feature.ts';
 import { notifySubsystem } from '../notify/feature.ts';
 import { psSubsystem } from '../ps/feature.ts';
-import { suggestionsSubsystem } from '../suggest/feature.ts';
+import { lookedUpSubsystem, suggestionsSubsystem } from '../suggest/feature.ts';
 import { internetRanges } from './entries.ts';
-import { gapWarning } from './gaps.ts';
+import { gapWarning, requireKept } from './gaps.ts';
 import { containerState, isEverything } from './protection.ts';
 import { Protector } from './protector.ts';
 import { withOneForScanners } from './review/decisions.ts';
 import { EntryFile } from './review/entry-file.ts';
+import { withOwnNames } from './review/own-names.ts';
 
 const DAY_SECONDS = 86_400;
 const UPDATE_MS = 5_000;
@@ -68,11 +70,14 @@ const protectSubsystem = defineSubsystem({
     policySubsystem,
     networkApiSubsystem,
     monitorSubsystem,
+    multiHostSubsystem,
     learnedNamesSubsystem,
+    lookedUpSubsystem,
     suggestionsSubsystem,
     psSubsystem,
   ],
   open: ({ config, extensions, datapath, policyLabels, ps, ...inputs }) => {
+    const nameSources = { ...inputs, datapath };
     const protector = new Protector({
       policy: inputs.policy,
       questions: inputs.questions,
@@ -85,15 +90,7 @@ const protectSubsystem = defineSubsystem({
           .flatMap(({ owner }) =>
             owner?.containerName ? { name: owner.containerName, labels: owner.labels } : [],
           ),
-      hasResolved: (endpointId, name, address) => {
-        const container = datapath.endpoints.list().find((each) => each.endpointId === endpointId)
-          ?.owner?.containerId;
-        if (container === undefined) return true; // It has ended, and its flow is all that is known.
-        return (
-          inputs.connections.resolved.namesOf(container, address).includes(name) ||
-          inputs.learnedNames.has({ container, name, address })
-        );
-      },
+      withOwnNames: (flow) => withOwnNames(nameSources, flow),
       listContainers: async () => (await ps.list()).containers,
       surroundings: () => ({
         hasLabels: config.policyLabels === 'on',
@@ -103,6 +100,10 @@ const protectSubsystem = defineSubsystem({
       prepare: (rules) => (policyLabels.requireProxyFor(rules), policyLabels.use(rules)),
       historySeconds: config.historyDays * DAY_SECONDS,
       now: Date.now,
+    });
+    inputs.membershipHooks.guards.push({
+      checkJoin: async (shared) =>
+        requireKept(inputs.policy.rules, await readLargeState((await shared.get(POLICY_KEY))?.value)),
     });
     inputs.isLearning.set(
       (name, labels) => containerState(protector.view().protection, namedBy(name, labels)) === 'learning',

@@ -1,7 +1,7 @@
 /** Finds the containers for which the rules of `weir protect` do not hold, such as one that a redeploy has put on a bridge. */
-import type { api } from '../../base/core/index.ts';
+import { type api, UserError } from '../../base/core/index.ts';
 import { NAME_LABEL } from '../../base/identity/index.ts';
-import { PROJECT_LABEL, SERVICE_LABELS } from '../../policy/index.ts';
+import { labelValues, PROJECT_LABEL, type Rule, SERVICE_LABELS } from '../../policy/index.ts';
 import {
   DIRECTIONS,
   findScope,
@@ -10,6 +10,7 @@ import {
   type Selector,
   selectorName,
 } from './protection.ts';
+import { readProtection } from './stored-rules.ts';
 
 /** With these, traffic passes without rules. The other bypasses need a container that attacks weir. */
 const OPENING: ReadonlySet<api.Bypass['kind']> = new Set([
@@ -38,7 +39,9 @@ function shortList(texts: readonly string[]): string {
 export function gapNotes(containers: readonly api.ListedContainer[], named: readonly Selector[]): string[] {
   const gaps = containers
     .filter(
-      (each) => each.bypasses.length > 0 && named.some((outer) => includes(outer, listedSelector(each))),
+      (each) =>
+        each.bypasses.some(({ kind }) => kind !== 'guest') &&
+        named.some((outer) => includes(outer, listedSelector(each))),
     )
     .map(({ name, bypasses }) => withReasons(name, bypasses));
   return gaps.length === 0
@@ -67,4 +70,25 @@ export function gapWarning(
   });
   if (gaps.length === 0) return undefined;
   return `enforced, but open: ${shortList(gaps)}; move a bridge to weir with \`weir adopt\`, or accept it with \`weir protect --off NAME\``;
+}
+
+/**
+ * Throws if the policy of a cluster would open what this host has enforced or cut off.
+ * @error PROTECTION_LOST This host was about to join a cluster, whose policy replaces its own. That would open containers
+ * that `weir protect` restricts or `weir cut` has cut off. Import the output of `weir protect --all --export policy` on a
+ * host of the cluster. Stop each container that is cut, and undo its cut. Then join again. `--force` joins without them.
+ */
+export function requireKept(own: readonly Rule[], cluster: { rules: readonly Rule[] } | undefined): void {
+  const closed = (rules: readonly Rule[]): string[] => [
+    ...readProtection(rules).scopes.flatMap(({ state, until, selector }) =>
+      state === 'enforced' || until ? selectorName(selector) : [],
+    ),
+    ...rules.flatMap(({ labels = [] }) => labelValues(labels, 'weir:cut')).map((name) => `${name} (cut)`),
+  ];
+  const kept = closed(cluster?.rules ?? own);
+  const lost = closed(own).filter((name) => !kept.includes(name));
+  if (lost.length > 0)
+    throw new UserError('PROTECTION_LOST', `the policy of the cluster would open ${shortList(lost)}`, {
+      hint: 'first import the output of `weir protect --all --export policy` in the cluster, and undo each cut; or pass --force',
+    });
 }

@@ -43,7 +43,8 @@ export function* learn(all: Seen, view: PolicyView, sinceOf: (selector: Selector
   const [learned, kept] = [{ lines: [], notes: [] } as Learned, [] as SeenConnection[][]];
   const lookups = groupBy(all.lookups, ({ client }) => client);
   const allow = (selector: Selector, direction: Line['direction'], entries: readonly string[]): void => {
-    for (const entry of entries) learned.lines.push({ selector, direction, action: 'allow', entry });
+    for (const entry of entries.flatMap(withDnsOverTcp))
+      learned.lines.push({ selector, direction, action: 'allow', entry });
   };
   for (const [id, connections] of groupBy(all.seen, serviceId)) {
     const { selector } = connections[0]!;
@@ -77,6 +78,13 @@ export function* learn(all: Seen, view: PolicyView, sinceOf: (selector: Selector
   return learned;
 }
 
+/** A client repeats a query over TCP if the answer is long, which may not have happened yet. */
+function withDnsOverTcp(entry: string): string[] {
+  return entry.endsWith(`:${DNS_PORT}/udp`) && !isDnsEntry(entry)
+    ? [entry, entry.replace(/udp$/, 'tcp')]
+    : [entry];
+}
+
 /** `known` are the entries that the service has already. */
 function summarize(own: SeenConnection[], lookups: Seen['lookups'], known: readonly string[]): Summary {
   const names = lookups.filter(({ isServer, text }) => !isServer && isPeerName(text)).map(({ text }) => text);
@@ -95,18 +103,21 @@ function summarize(own: SeenConnection[], lookups: Seen['lookups'], known: reado
   ]);
   if (listed.size === 0) return { kept: own, entries: [] };
   if (
-    lookups.some(({ isServer }) => isServer) ||
+    own.some(({ foreignAnswer }) => foreignAnswer === 'addresses') ||
     own.some(({ direction, port }) => direction === 'ingress' && port === DNS_PORT)
   )
     return withInternet(
       own,
-      'it serves DNS or chooses its own DNS servers, which rules on names would prevent, so it gets the internet on its ports',
+      'it serves DNS or takes addresses from servers that are not in its option dns, so it gets the internet in place of names',
     );
   // With a name in its list, a service can look up no other names than the listed ones.
   const lookedUp = [...names, ...own.flatMap(({ isLookup, peer }) => (isLookup ? peer : []))];
   return {
-    kept: own.filter((each) => !isQuery(each)),
-    entries: lookedUp.filter((name) => !listed.has(name)).map((name) => `${name}:${DNS_PORT}/udp`),
+    kept: own.filter(({ direction, port }) => direction === 'ingress' || port !== DNS_PORT),
+    entries: [
+      ...lookedUp.filter((name) => !listed.has(name)),
+      ...own.flatMap(({ foreignAnswer, peer }) => (foreignAnswer ? peer : [])),
+    ].map((peer) => `${peer}:${DNS_PORT}/udp`),
   };
 }
 

@@ -7,7 +7,7 @@ import { networkLabel } from '../../base/identity/index.ts';
 import { type Named, namedBy } from '../../observe/index.ts';
 import { splitItem } from '../../policy/index.ts';
 import { type Seen, serviceId } from '../suggest/index.ts';
-import { INTERNET, isInternet, NOTHING } from './entries.ts';
+import { INTERNET, isDnsEntry, isInternet, NOTHING } from './entries.ts';
 import { gapNotes, listedSelector } from './gaps.ts';
 import { learn } from './learn.ts';
 import type { PolicyView } from './policy-view.ts';
@@ -215,10 +215,14 @@ function* enforce(
   );
   return {
     scopes,
-    notes: [...added.notes, ...learned.notes],
+    notes: [...added.notes, ...learned.notes, ...(added.lines.some(isChecked) ? [NAME_NOTE] : [])],
     protection: { scopes: all, lines: [...lines, ...added.lines] },
   };
 }
+
+const NAME_NOTE =
+  'on ports 80 and 443, a client must send the name of its rule; `weir review` lists one that does not, such as nginx';
+const isChecked = ({ entry }: Line): boolean => isDnsEntry(entry) && /:(80|443)\/tcp$/.test(entry);
 
 const ruleText = ({ subject, direction, entry }: api.ProtectedRule): string =>
   `${subject} ${direction} ${entry}`;

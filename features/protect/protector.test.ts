@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { namedBy } from '../../observe/index.ts';
 import { serviceId } from '../suggest/index.ts';
-import { gapWarning } from './gaps.ts';
+import { gapWarning, requireKept } from './gaps.ts';
 import { DB_OUT, DB_WEB, enforcedSite, manyServers, Site, WEB_API, WEB_DB } from './site.test-support.ts';
 
 const importText = (site: Site, text: string, replaceAll = false) =>
@@ -153,17 +153,50 @@ test('a client of very many servers gets the internet, but of the LAN only what 
   site.expect(passing, denied);
 });
 
-test('a name that was only looked up stays resolvable, and a client of its own DNS servers gets no names', async () => {
+test('a name that was only looked up stays resolvable, and a DNS server gets TCP and no names', async () => {
   const site = new Site(['mail', 'hole']);
-  const lookup = (name: string, text: string) => ({
-    client: serviceId(namedBy(name, [])),
-    text,
+  site.lookups.push({ client: serviceId(namedBy('mail', [])), text: 'mx.example', lastSeen: Infinity });
+  site.seen.push({
+    ...namedBy('hole', []),
+    direction: 'ingress',
+    peer: 'host',
+    protocol: 17,
+    port: 53,
     lastSeen: Infinity,
   });
-  site.lookups.push(lookup('mail', 'mx.example'), { ...lookup('hole', '198.51.100.53'), isServer: true });
   await enforcedSite(['mail api.example 443', 'hole lists.example 443'], site);
   assert.deepEqual(entriesOf(site, 'mail'), ['none', 'mx.example:53/udp', 'api.example:443/tcp']);
-  assert.deepEqual(entriesOf(site, 'hole'), ['none', 'internet:443/tcp', 'world:53']);
+  assert.deepEqual(entriesOf(site, 'hole'), ['host:53/udp', 'host:53/tcp', 'internet:443/tcp', 'world:53']);
+});
+
+test('a client of another DNS server keeps its names, unless it takes addresses from there', async () => {
+  const site = new Site(['other', 'addresses']);
+  for (const foreignAnswer of ['other', 'addresses'] as const)
+    site.seen.push({
+      ...namedBy(foreignAnswer, []),
+      direction: 'egress',
+      peer: '192.0.2.53',
+      protocol: 17,
+      port: 53,
+      lastSeen: Infinity,
+      foreignAnswer,
+    });
+  await enforcedSite(['other api.example 443', 'addresses api.example 443'], site);
+  assert.deepEqual(entriesOf(site, 'other'), [
+    'none',
+    '192.0.2.53:53/udp',
+    '192.0.2.53:53/tcp',
+    'api.example:443/tcp',
+  ]);
+  assert.deepEqual(entriesOf(site, 'addresses'), ['none', 'internet:443/tcp', 'world:53']);
+});
+
+test('a join is refused until the cluster has what is enforced or cut here', async () => {
+  const [site, cluster] = [await enforcedSite(), new Site([])];
+  assert.throws(() => requireKept(site.policy.rules, cluster.policy), /would open shop/);
+  await importText(cluster, JSON.stringify(site.protector.export().rules));
+  requireKept(site.policy.rules, cluster.policy);
+  assert.throws(() => requireKept([{ labels: ['weir:cut=web'] }], cluster.policy), /web \(cut\)/);
 });
 
 test('--off opens one service of a project, and --all leaves it so', async () => {

@@ -36,7 +36,7 @@ const NOTHING_SEEN: Seen = {
   coveredSeconds: 0,
 };
 
-export interface ProtectorSources extends ViewSources, Pick<EntrySources, 'members' | 'hasResolved'> {
+export interface ProtectorSources extends ViewSources, Pick<EntrySources, 'members' | 'withOwnNames'> {
   policy: PolicyRepository;
   questions: Pick<Questions, 'others' | 'handle' | 'askIfKnown'>;
   listContainers(): Promise<api.ListedContainer[]>;
@@ -70,7 +70,7 @@ export class Protector {
       view: () => this.view(),
       revision: () => sources.policy.revision,
       members: () => sources.members(),
-      hasResolved: (...query) => sources.hasResolved(...query),
+      withOwnNames: (flow) => sources.withOwnNames(flow),
       keepMs: sources.historySeconds * 1000,
     });
     sources.questions.handle(QUESTION, () => this.report());

@@ -32,7 +32,7 @@ export class Site {
     target: { apply: nothing, check: nothing },
   });
   readonly protector: Protector;
-  readonly #seen: SeenConnection[] = [];
+  readonly seen: SeenConnection[] = [];
   readonly #declared: DeclaredRules;
 
   constructor(names: string[], mode: PolicyLabelsMode = 'on') {
@@ -51,12 +51,12 @@ export class Site {
       context,
       rulesOf: (labels) => this.#declared.of(labels),
       members: () => [...this.members.values()],
-      hasResolved: () => true,
+      withOwnNames: (flow) => flow,
       listContainers: async () => this.listed,
       collectSeen: async () => {
         await Promise.all(Array.from(hosts.values(), (answer) => answer()));
         return {
-          seen: this.#seen,
+          seen: this.seen,
           running: [],
           lookups: this.lookups,
           hasEarlierRelease: false,
@@ -185,7 +185,7 @@ export class Site {
     fields: Pick<SeenConnection, 'direction' | 'port' | 'peer'>,
   ): void {
     if (own.containerName === undefined) return;
-    this.#seen.push({
+    this.seen.push({
       ...namedBy(own.containerName, own.labels),
       ...fields,
       ...(peer.containerName && { other: namedBy(peer.containerName, peer.labels) }),

@@ -27,7 +27,7 @@ import {
   splitItem,
   withListedNames,
 } from '../../policy/index.ts';
-import { INTERNET, isDnsEntry, isInternet, isPing, toItems } from './entries.ts';
+import { INTERNET, isDnsEntry, isInternet, isPing, isUnchecked, toItems } from './entries.ts';
 import {
   DIRECTIONS,
   findScope,
@@ -171,17 +171,20 @@ export function activeEntries(
   };
 }
 
+/** Whether the traffic of an entry has no name in it that the proxy could check. */
+const hasNoName = (entry: string): boolean => isPing(entry) || isUnchecked(entry);
+
 function listRule(list: readonly Line[], scopes: readonly Scope[], surroundings: Surroundings): Rule {
   const [{ selector, direction }, { internet, checksServerNames }] = [list[0]!, surroundings];
   const { allowed, denied } = activeEntries(list, findScope(scopes, selector)?.state === 'enforced');
   const checked = toItems(
-    allowed.filter((entry) => !isPing(entry)),
+    allowed.filter((entry) => !hasNoName(entry)),
     direction,
     internet,
   );
   const items = [
     ...(checksServerNames ? withListedNames(checked) : checked),
-    ...toItems(allowed.filter(isPing), direction, internet),
+    ...toItems(allowed.filter(hasNoName), direction, internet),
   ];
   const denials = toItems(
     denied.filter((entry) => !isDnsEntry(entry)),

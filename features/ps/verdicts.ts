@@ -114,7 +114,10 @@ export class Verdicts {
       for (const { range, at, isAdmitted } of own)
         if (isAdmitted !== admits(this.#around(at))) (isAdmitted ? allowed : except).push(range.cidr);
     if (isPublic || allowed.some((cidr) => cidr.endsWith('/0')))
-      return { openTo: ['all', ...allowed.filter((cidr) => !cidr.endsWith('/0'))], except };
+      return {
+        openTo: ['all', ...allowed.filter((cidr) => !cidr.endsWith('/0'))],
+        except: admits(reserved('host')) ? except : [...except, 'host'],
+      };
     const hosts = (['remote-node', 'host'] as const).filter((name) => admits(reserved(name)));
     const hasContainers = [...identities.all].some((peer) =>
       admits(peer, shareOpenNetwork(peer, subject, context)),

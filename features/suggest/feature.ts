@@ -15,6 +15,7 @@ import { namedBy } from '../../observe/index.ts';
 import { decideHost, parseFirewallRule } from '../../policy/index.ts';
 import { hostFirewallSubsystem, hostFlowsSubsystem } from '../firewall/feature.ts';
 import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
+import { serversAt } from '../names/index.ts';
 import { multiHostSubsystem } from '../multi-host/feature.ts';
 import { collectObservedTimes, collectSeen, collectSuggestions } from './all-hosts.ts';
 import { endNameSources, namesNow } from './end-names.ts';
@@ -27,7 +28,6 @@ import type { HostSources } from './sources.ts';
 
 /** The shortest time between two records of one container's DNS answers. */
 const RECORD_INTERVAL_MS = 1_000;
-const DNS_PORT = 53;
 const NOT_AUDITING = 'clients outside are recorded only in audit mode: run `weir firewall mode audit`';
 
 /** Records for suggestions which containers need DNS, and which servers Docker or the agent query for them. */
@@ -45,11 +45,13 @@ const dockerLookupsSubsystem = defineSubsystem({
       if (endpoint === undefined) return;
       for (const server of forwarding.serversOf(endpoint)) {
         const [address = ''] = server.split('%'); // Remove the interface from a link-local address.
-        for (const ends of endsOfQuery(endNames, endpoint, {
-          address,
-          identity: names.partyAt(address).identity,
-        }))
-          connections.store({ ...ends, protocol, port: DNS_PORT, lastSeen });
+        // The host may resolve through a published port, whose container must then accept this client.
+        for (const { address: target, port } of serversAt(datapath, address, protocol))
+          for (const ends of endsOfQuery(endNames, endpoint, {
+            address: target,
+            identity: names.partyAt(target).identity,
+          }))
+            connections.store({ ...ends, protocol, port, lastSeen });
       }
     };
     inputs.onServerUsed.add((client, { address, peer, port }, protocol) => {
@@ -79,7 +81,7 @@ const dockerLookupsSubsystem = defineSubsystem({
 });
 
 /** Records for suggestions which names the containers have looked up, and with which servers. */
-const lookedUpSubsystem = defineSubsystem({
+export const lookedUpSubsystem = defineSubsystem({
   name: 'DNS names for suggestions',
   needs: [datapathSubsystem, runtimeSubsystem, monitorSubsystem, dnsSubsystem],
   open: ({ connections, datapath, flowLog, monitor: { names }, runtime }) => {
@@ -94,7 +96,7 @@ const lookedUpSubsystem = defineSubsystem({
       store: (entry) => connections.store(entry),
     });
     flowLog.onFlow.add((flow) => flows.add(flow, Date.now()));
-    return { lookedUp: flows.lookedUp };
+    return { lookedUp: flows.lookedUp, lookupFlows: flows };
   },
 });
 

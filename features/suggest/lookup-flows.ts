@@ -11,7 +11,7 @@ import { type api, pairText } from '../../base/core/index.ts';
 import { DOCKER_DNS } from '../../network/datapath/index.ts';
 import { type Named, namedBy, type SeenConnection } from '../../observe/index.ts';
 import { LookedUp } from './looked-up.ts';
-import { isOutsideAnswer } from './lookups.ts';
+import { answerEntry, isOutsideAnswer } from './lookups.ts';
 import { serviceId } from './peers.ts';
 
 const MOST_CLIENTS = 4_096;
@@ -35,6 +35,20 @@ interface Client {
 
 type DnsFlow = Pick<api.Flow, 'dns' | 'source' | 'destination'>;
 
+function foreignEntry(
+  client: Named,
+  server: string,
+  { addresses }: api.FlowDns,
+  lastSeen: number,
+): SeenConnection {
+  const peer = server.includes(':') ? `[${server}]` : server;
+  return {
+    ...answerEntry(client, lastSeen),
+    peer,
+    foreignAnswer: addresses.length > 0 ? 'addresses' : 'other',
+  };
+}
+
 export class LookupFlows {
   readonly lookedUp = new LookedUp();
   readonly #sources: LookupSources;
@@ -49,8 +63,10 @@ export class LookupFlows {
     if (dns?.rcode !== 0 || !source.containerName) return;
     const { isContainer, isHost, store } = this.#sources;
     const { named, id: client, servers } = this.#clientOf(source.containerName, source);
-    if (this.#isForeign(destination.ip, servers))
+    if (this.#isForeign(destination.ip, servers)) {
       this.lookedUp.add({ client, text: destination.ip, isServer: true, lastSeen });
+      if (!isContainer(destination.ip)) store(foreignEntry(named, destination.ip, dns, lastSeen));
+    }
     // Docker and weir answer for the names of containers whatever the rules are, but a server in a container does not.
     const isOfContainer = Boolean(destination.containerName) && dns.addresses.length > 0;
     if (!isOfContainer && !isOutsideAnswer(dns, isContainer)) return;
@@ -60,9 +76,17 @@ export class LookupFlows {
     if (entry !== undefined) store(entry);
   }
 
+  /** Whether a query has gone to a DNS server that is not configured for its container. */
+  isToForeignServer({ source, destination }: DnsFlow): boolean {
+    return this.#isForeign(destination.ip, this.#clientOf(source.containerName ?? '', source).servers);
+  }
+
   /** Whether a DNS server is neither configured for the container (`configured`), nor Docker's, nor on this host. */
   #isForeign(server: string, configured: readonly string[]): boolean {
+    // The flow of a query to a published port has the container behind it.
+    if (this.#sources.isContainer(server) && configured.some(this.#sources.isHost)) return false;
     return (
+      !/^(127\.|::1$)/.test(server) &&
       configured.length > 0 &&
       server !== DOCKER_DNS &&
       !configured.includes(server) &&

@@ -3,6 +3,7 @@
  * the datapath redirects its queries to the agent, which forwards only those for allowed names. The "subject" is the
  * container's endpoint, to which the rules apply.
  */
+import { isProtectRule } from '../protected-rules.ts';
 import { passesOtherProtocols } from '../requests/server-name.ts';
 import { listClaims, highest, satisfies } from './authentication.ts';
 import type { CompiledPolicy } from './compile.ts';
@@ -48,7 +49,26 @@ export function resolvableNames(
   }
   const lists = subjectPolicy.namesAt(ids, protocol, port);
   // A rule with names excludes foreign servers, but only under default deny: without it, `lists` is empty.
-  return isForeign && lists.length > 0 && subjectPolicy.listsNames ? [[]] : lists;
+  const isExcluded = isForeign && lists.length > 0 && subjectPolicy.listsNames;
+  return isExcluded && !hasLearnedServer(subjectPolicy, server) ? [[]] : lists;
+}
+
+/**
+ * Whether `weir protect` allows port 53 of this very server, as for a client that checks a DNS challenge. Its answers allow
+ * no address.
+ */
+function hasLearnedServer(policy: SubjectPolicy, server: Peer): boolean {
+  return policy.rules.some(
+    (rule) =>
+      isProtectRule(rule.rule) &&
+      rule.items.egress.some(
+        (item) =>
+          item.verdict === 'allow' &&
+          item.dns === undefined &&
+          item.ports.some(({ port }) => port === DNS_PORT) &&
+          policy.peersOf('egress', item, rule).has(server.id),
+      ),
+  );
 }
 
 /** A query as it reaches the agent. */

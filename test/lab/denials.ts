@@ -125,10 +125,11 @@ export function lostWithProxies(host: LabHost): Drop[] {
 
 /** Returns the number of packets that block lists have dropped, which have no events. Needs no agent. */
 export function countBlocked(host: LabHost): number {
-  const key = Buffer.alloc(4);
-  key.writeUInt32LE(DropReason.DROP_BLOCKED * 4 + PolicyDirection.DIRECTION_INGRESS);
   const map = openMap(host, 'weir_metrics');
-  const copies = map.lookup(key)!;
+  const keys = [PolicyDirection.DIRECTION_INGRESS, PolicyDirection.DIRECTION_EGRESS].map((direction) =>
+    Uint32Array.of(DropReason.DROP_BLOCKED * 4 + direction),
+  );
+  const copies = Buffer.concat(keys.map((key) => Buffer.from(map.lookup(Buffer.from(key.buffer))!)));
   map.close();
   let packets = 0;
   for (let at = 0; at < copies.length; at += metricSize)

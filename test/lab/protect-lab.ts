@@ -11,17 +11,21 @@ import type { Lan } from './lan.ts';
 import { plugIn } from './scene.ts';
 
 export const [HOST, ROUTER, PUBLIC] = ['192.168.83.1', '192.168.83.2', '203.0.113.7'];
-const DNS_SERVER = fileURLToPath(new URL('dns-server.js', import.meta.url));
+export const DNS_SERVER = [
+  process.execPath,
+  fileURLToPath(new URL('dns-server.js', import.meta.url)),
+  ...['api', 'ads', 'new', 'backup'].map((name) => `${name}.example=${PUBLIC}`),
+];
 
-/** Starts a router with a DNS server, and sites on ports 80 and 8000 of itself and of all of 203.0.113.0/24. */
+/** Starts a router with a DNS server, and sites on ports 80, 443 and 8000 of itself and of all of 203.0.113.0/24. */
 export async function startSites(lan: Lan, host: LabHost): ReturnType<Lan['neighbour']> {
   const outside = await lan.neighbour('sites', `${ROUTER}/24`);
   await outside.run(['ip', 'route', 'add', 'local', '203.0.113.0/24', 'dev', 'lo']);
   await plugIn(host, { segment: lan, address: `${HOST}/24`, gateway: ROUTER });
   await outside.run(['sh', '-c', 'echo site >/run/index.html']);
-  for (const port of ['80', '8000']) outside.background(['busybox', 'httpd', '-f', '-p', port, '-h', '/run']);
-  const records = ['api', 'ads', 'new', 'backup'].map((name) => `${name}.example=${PUBLIC}`);
-  await once(outside.background([process.execPath, DNS_SERVER, ...records]).stdout!, 'data');
+  for (const port of ['80', '443', '8000'])
+    outside.background(['busybox', 'httpd', '-f', '-p', port, '-h', '/run']);
+  await once(outside.background(DNS_SERVER).stdout!, 'data');
   await host.setResolvConf(`nameserver ${ROUTER}\n`);
   return outside;
 }

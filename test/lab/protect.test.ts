@@ -1,5 +1,6 @@
 /** A project learns, is enforced and changes. Each test continues with what the one before has left. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { after } from 'node:test';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { statusOf } from './api.ts';
@@ -9,7 +10,10 @@ import { DRIVERS } from './driver.ts';
 import { Lan } from './lan.ts';
 import {
   decide,
+  DNS_SERVER,
   entryId,
+  HOST,
+  ROUTER,
   fetches,
   openEntries,
   protect,
@@ -72,6 +76,20 @@ test('allowing a denied connection opens both ends, and status stays Ok', async 
   assert.equal((await openEntries(host)).has(text), false);
 });
 
+test('the review can allow a client that sends another Host, or no server name', async (host) => {
+  const curl = ['curl', '-sSf', '-H', 'Host: shop.example', 'api.example'];
+  assert.match((await host.attemptIn(WEB, ...curl)).stderr, /403/);
+  await decide(host, 'allow', 'denied shop/web api.example 80/tcp');
+  await eventually(() => host.runIn(WEB, ...curl));
+
+  const [text, hello] = ['denied shop/db new.example 443/tcp', ['curl', '-skSm', '3', `https://${PUBLIC}`]];
+  await decide(host, 'allow', text);
+  await fetches(host, DB, 'new.example:443');
+  await host.attemptIn(DB, ...hello);
+  await decide(host, 'allow', text);
+  assert.match(await host.weir('protect', '--list', 'shop/db'), /new\.example:443\/tcp any-name/);
+});
+
 test('the agent ends a decision whose time is over', async (host) => {
   await decide(host, 'allow', 'denied shop/web shop/db 81/tcp', 1);
   await eventually(async () => assert.ok(await isDropped(host, WEB, db, 81)));
@@ -98,4 +116,39 @@ test('status warns when a service of an enforced project is on a bridge, and --o
   );
   await protect(host, { action: 'off', all: true });
   await fetches(host, WEB, 'db:81', 'ads.example');
+});
+
+test('names keep resolving through the published port of a DNS container, and at a server that the review allows', async (host) => {
+  await startService(host, 'dns', { network, flags: ['-p', '53:53/udp'] });
+  const { Pid } = (await host.inspect('shop-dns-1')).State;
+  await once(host.machine.background(['nsenter', '-t', String(Pid), '--net', ...DNS_SERVER]).stdout!, 'data');
+  await host.setResolvConf(`nameserver ${HOST}\n`);
+  await Promise.all([
+    startService(host, 'plain', { network }),
+    startService(host, 'late', { network }),
+    startService(host, 'own', { network, flags: ['--dns', HOST] }),
+  ]);
+  await protect(host, { action: 'learn', names: ['shop'] });
+  const clients = ['shop-plain-1', 'shop-own-1'];
+  for (const client of clients) await fetches(host, client, 'api.example');
+  assert.doesNotMatch(
+    JSON.stringify((await protect(host, { action: 'enforce', names: ['shop'] })).added),
+    /internet/,
+  );
+  for (const client of clients) await fetches(host, client, 'api.example');
+
+  for (const text of ['denied shop/late new.example 443/tcp', 'denied shop/late shop/dns 53/udp'])
+    await eventually(async () => {
+      assert.ok(await isNameRefused(host, 'shop-late-1', 'new.example'));
+      assert.ok((await openEntries(host)).has(text));
+      await decide(host, 'allow', text);
+    });
+  await fetches(host, 'shop-late-1', 'new.example:443');
+  assert.ok(await isNameRefused(host, 'shop-late-1', 'ads.example'));
+
+  const ask = async (name: string) =>
+    (await host.attemptIn('shop-own-1', 'nslookup', '-type=a', name, ROUTER)).stdout;
+  assert.doesNotMatch(await ask('api.example'), /^Name:/m);
+  await decide(host, 'allow', `denied shop/own ${ROUTER} 53/udp`);
+  await eventually(async () => assert.match(await ask('new.example'), /^Name:/m));
 });

@@ -68,7 +68,7 @@ const JOIN_MS = 5_000;
 /** Time limit for leaving a cluster that may not answer. */
 const LEAVE_MS = 5_000;
 /** The error codes that `join` passes on to the user. It reports most other failures as CLUSTER_UNREACHABLE. */
-const JOIN_REFUSALS = ['HOST_LOCKOUT', 'FIREWALL_LOST', 'FLOATING_EXISTS', 'JOIN_REFUSED'];
+const JOIN_REFUSALS = ['HOST_LOCKOUT', 'FIREWALL_LOST', 'PROTECTION_LOST', 'FLOATING_EXISTS', 'JOIN_REFUSED'];
 const LEAVE = 'leave it first with `weir cluster leave`';
 const RESTORE = `restore its policy with \`weir policy import --replace-all BACKUP\`, or ${LEAVE}`;
 
@@ -79,9 +79,9 @@ export interface MembershipHooks {
    * They are skipped with `--force`.
    */
   guards: {
-    checkRestore(backup: api.ClusterBackup): void;
+    checkRestore?(backup: api.ClusterBackup): void;
     checkJoin(shared: Store): Promise<void>;
-    checkLeave(): void;
+    checkLeave?(): void;
   }[];
   /**
    * Hooks for data of this host that moves into the shared store, such as ranges of floating addresses: `requireJoinable`
@@ -128,7 +128,7 @@ export class ClusterCommands {
     return this.#serially(async () => {
       this.#requireNoCluster(backup === undefined ? LEAVE : RESTORE);
       if (backup !== undefined && force !== true)
-        for (const guard of this.#parts.membershipHooks.guards) guard.checkRestore(backup);
+        for (const guard of this.#parts.membershipHooks.guards) guard.checkRestore?.(backup);
       const cluster = backup?.cluster ?? this.#parts.config.clusterName;
       return this.#create(
         { cluster, entries: backup?.entries ?? [] },
@@ -269,7 +269,7 @@ export class ClusterCommands {
     return this.#serially(async () => {
       const { managed, containers, hosts } = this.#parts;
       const { cluster: name } = this.#membership();
-      if (!force) for (const guard of this.#parts.membershipHooks.guards) guard.checkLeave();
+      if (!force) for (const guard of this.#parts.membershipHooks.guards) guard.checkLeave?.();
       managed.isLeaving = true;
       try {
         if (force)

@@ -191,13 +191,28 @@ export class DnsRules {
         onDenied({
           name,
           rule: denyingRule(name),
-          direction: 'egress',
           isAudited: isAudited(),
           client: { ...port, address: client, endpoint },
-          server: { address, port: DNS_PORT, identity: servers[0]!.peer.id },
+          ...this.#denier(query, servers, isListed(name) && denyingRule(name) === 0),
         }),
       onForwarded: this.#denialReporter(servers, query),
     };
+  }
+
+  /** Returns whose rules refuse a query: those of a server in a container if the client's allow it, else the client's. */
+  #denier(
+    query: Query,
+    servers: readonly DnsServer[],
+    isAllowed: boolean,
+  ): Pick<DeniedQuery, 'direction' | 'server'> {
+    const closed = isAllowed && servers.find((each) => each.container && !this.#isAllowedBy(each, query));
+    if (closed)
+      return {
+        direction: 'ingress',
+        server: { address: closed.address, port: closed.port, identity: closed.peer.id },
+      };
+    const [address = ''] = query.server.split('%');
+    return { direction: 'egress', server: { address, port: DNS_PORT, identity: servers[0]!.peer.id } };
   }
 
   /**

@@ -20,7 +20,7 @@ import {
   type TraceQuery,
 } from '../../../policy/index.ts';
 import { exactPeer } from '../../suggest/index.ts';
-import { ALL_LOOKUPS, INTERNET, isDnsEntry, NOTHING } from '../entries.ts';
+import { ALL_LOOKUPS, ANY_NAME, INTERNET, isDnsEntry, isUnchecked, NOTHING } from '../entries.ts';
 import { labelsWithName, type PolicyView } from '../policy-view.ts';
 import {
   containerState,
@@ -32,7 +32,15 @@ import {
   type Scope,
 } from '../protection.ts';
 import { labelKey } from '../stored-rules.ts';
-import { containerAt, isToInternet, memberAt, OTHERS, refusedLookup, type Sighting } from './sighting.ts';
+import {
+  containerAt,
+  hasOtherName,
+  isToInternet,
+  memberAt,
+  OTHERS,
+  refusedLookup,
+  type Sighting,
+} from './sighting.ts';
 
 export interface Choices {
   /** It is empty if the entry cannot be allowed. `note` then says why. */
@@ -57,6 +65,9 @@ const lineFor = ({ selector, direction, entry }: Side, action: Line['action']): 
   entry,
 });
 
+const isRefusedByServer = ({ dnsName, direction }: api.Flow): boolean =>
+  dnsName !== undefined && direction === 'ingress';
+
 function listSides(view: PolicyView, sighting: OfFlow): Side[] {
   const { source, destination } = sighting.flow;
   const [client, server] = [
@@ -68,12 +79,18 @@ function listSides(view: PolicyView, sighting: OfFlow): Side[] {
     const text = other ? exactPeer(other, own) : outsidePeer(view, sighting, direction, own);
     const state = containerState(view.protection, own);
     const isManaged = state !== 'off' && !view.hasOwnRules(memberAt(peer), direction);
-    const entry = withPort(text, sighting);
+    const entry =
+      withPort(text, sighting) +
+      (isManaged && isDnsName(text) && hasOtherName(sighting.flow) ? ANY_NAME : '');
     return [
       { selector: own.selector, direction, entry, labels: peer.labels, state: isManaged ? state : 'off' },
     ];
   };
-  return [...side('egress', source, client, server), ...side('ingress', destination, server, client)];
+  // If a DNS server refuses a query, the client may ask for that name already, and needs no more.
+  return [
+    ...side('egress', source, isRefusedByServer(sighting.flow) ? undefined : client, server),
+    ...side('ingress', destination, server, client),
+  ];
 }
 
 function withPort(peer: string, { port }: Sighting): string {
@@ -112,7 +129,7 @@ function toQuery({ flow, server }: OfFlow): TraceQuery {
 
 /** Returns why a side denies the connection of a sighting; undefined if it does not. */
 export function denialBy(view: PolicyView, sighting: Sighting, side: Direction): string | undefined {
-  if (!hasFlow(sighting)) return undefined;
+  if (!hasFlow(sighting) || (side === 'egress' && isRefusedByServer(sighting.flow))) return undefined;
   const { verdict, reason } = view.trace(toQuery(sighting), side);
   return verdict === 'denied' &&
     !(side === 'egress' && hasInternet(view, sighting) && refusedLookup(sighting.flow))
@@ -183,7 +200,7 @@ export function findChoices(view: PolicyView, sighting: Sighting): Choices {
     return {
       allow: lines,
       deny: lines,
-      note: `all its connections are denied; to let it learn, run \`weir protect ${sighting.client} --for 1h\``,
+      note: `all its connections are denied; to let it learn, run \`weir protect ${sighting.client.split('/')[0]} --for 1h\``,
     };
   }
   const obstacle = findObstacle(sighting);
@@ -211,6 +228,9 @@ export function findChoices(view: PolicyView, sighting: Sighting): Choices {
 
 /** Says what these lines allow, where client, server and port do not. Containers are named exactly, unlike in a label's advice. */
 function widthNote({ flow, server }: OfFlow, lines: readonly Line[]): string {
+  if (isRefusedByServer(flow)) return '';
+  if (lines.some(({ entry }) => isUnchecked(entry)))
+    return `it sends another server name or none, so allowing also opens the other sites at the addresses of ${server}`;
   const request = lines.map(({ entry }) => splitItem(entry).request).find(Boolean);
   const { request: _request, ...connection } = flow;
   const name = lines.some(({ entry }) => isDnsEntry(entry)) ? server : undefined;
@@ -238,6 +258,7 @@ function foldedChoices(side: Side | undefined, ignore: Line[]): Choices {
 
 /** A ping has no name in it, so it is denied by its address. */
 function denialLines(side: Side, sighting: OfFlow): Line[] {
+  if (isUnchecked(side.entry)) return [lineFor(side, 'ignore')];
   if (sighting.port !== 'icmp' || !isDnsEntry(side.entry)) return [lineFor(side, 'deny')];
   return [lineFor({ ...side, entry: withPort(addressText(sighting.flow.destination.ip), sighting) }, 'deny')];
 }

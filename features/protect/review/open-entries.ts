@@ -28,8 +28,8 @@ export interface EntrySources {
   revision(): number;
   /** Returns the containers of this host. */
   members(): Member[];
-  /** Whether the container with this endpoint has itself resolved a name to an address. */
-  hasResolved(endpointId: number, name: string, address: string): boolean;
+  /** Returns a flow with only those DNS names for which a rule would help its client. */
+  withOwnNames(flow: api.Flow): api.Flow;
   /** For how long an entry stays without a further flow. */
   keepMs: number;
 }
@@ -73,7 +73,7 @@ export class OpenEntries {
     if (kind === 'new' && !this.#isLearning) return;
     const time = Number(occurrence.time / 1_000_000n);
     if (!this.#ofKind.has(flow)) {
-      const sighting = toSighting(this.#withOwnNames(assembleFlow(flow, occurrence)), kind);
+      const sighting = toSighting(this.#sources.withOwnNames(assembleFlow(flow, occurrence)), kind);
       const found = sighting && this.#find(view, sighting, time);
       this.#ofKind.set(flow, found);
     }
@@ -105,14 +105,6 @@ export class OpenEntries {
     const view = this.#currentView();
     for (const member of members)
       if (newcomerLines(view, member).length > 0) this.#find(view, newcomerSighting(member), now);
-  }
-
-  /** A flow also has the names that other containers have resolved. A rule on one of these would not help its client. */
-  #withOwnNames(flow: api.Flow): api.Flow {
-    const [{ endpointId }, { ip, dnsNames: all }] = [flow.source, flow.destination];
-    if (endpointId === undefined || all === undefined) return flow;
-    const dnsNames = all.filter((name) => this.#sources.hasResolved(endpointId, name, ip));
-    return { ...flow, destination: { ...flow.destination, dnsNames } };
   }
 
   #currentView(): PolicyView {

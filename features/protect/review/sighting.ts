@@ -85,13 +85,16 @@ export function toSighting(flow: api.Flow, kind: Sighting['kind']): Sighting | u
   const name = refusedLookup(flow);
   // A lookup shows no port. If the client wants another one than that of HTTPS, its next attempt gets an entry.
   if (name !== undefined) return withId({ kind, flow, client, server: name, port: '443/tcp' });
-  return withId({
-    kind,
-    flow,
-    client,
-    server: insideName(flow.destination) ?? outsideName(flow),
-    port: portText(flow),
-  });
+  return withId(
+    {
+      kind,
+      flow,
+      client,
+      server: insideName(flow.destination) ?? outsideName(flow),
+      port: portText(flow),
+    },
+    hasOtherName(flow) && isDnsName(outsideName(flow)) ? 'other name' : '',
+  );
 }
 
 /** Returns the name of a container or a host. A container whose name could mean something else is marked. */
@@ -103,9 +106,17 @@ function insideName(peer: api.FlowPeer): string | undefined {
   return /^(world|host|remote-node|internet|[^/]*\.[^/]*)$/.test(name) ? `/${name}` : name;
 }
 
+/** Whether a client sends a name that it has not resolved to the server's address, or none, as nginx does by default. */
+export function hasOtherName(flow: api.Flow): boolean {
+  const { request, destination } = flow;
+  if (request === undefined || request.kind === 'kafka' || insideName(destination) !== undefined)
+    return false;
+  return !(destination.dnsNames ?? []).includes(askedName(flow) ?? '');
+}
+
 function outsideName(flow: api.Flow): string {
   const { dnsNames = [], ip } = flow.destination;
-  return [askedName(flow) ?? '', ...dnsNames].find(isDnsName) ?? addressText(ip);
+  return [hasOtherName(flow) ? '' : (askedName(flow) ?? ''), ...dnsNames].find(isDnsName) ?? addressText(ip);
 }
 
 function portText({ protocol, icmp, destination: { port } }: api.Flow): string {
