@@ -12,9 +12,10 @@ const INVALID = { code: 'BLOCK_LIST_INVALID' };
 async function open(
   context: TestContext,
   folder = scratchFolder(context),
-): Promise<{ all: AllLists; domains: DomainLists; folder: string }> {
+): Promise<{ all: AllLists; domains: DomainLists; folder: string; clock: { uptime: number } }> {
   const domains = await DomainLists.open(folder);
-  return { all: new AllLists((await startHost(context)).lists, domains), domains, folder };
+  const { lists, host } = await startHost(context);
+  return { all: new AllLists(lists, domains), domains, folder, clock: host.clock };
 }
 
 const file = (text: string, encoding?: BufferEncoding): ListSource => ({
@@ -100,11 +101,10 @@ test('a refused change leaves domains and addresses as they are', async (context
 });
 
 test('a domain expires at the later of its times', async (context) => {
-  const { all, domains } = await open(context);
+  const { all, domains, clock } = await open(context);
   await all.add('a', ['a.test']);
   await all.add('a', ['a.test', 'b.test'], { seconds: 60 });
-  const later = Date.now() + 62_000;
-  context.mock.method(Date, 'now', () => later);
+  clock.uptime += 62;
   assert.equal(blocked(all, 'a.test b.test'), 'a.test');
   assert.equal(await domains.removeExpired(), undefined);
   assert.deepEqual(all.entries('a'), [{ list: 'a', entry: 'a.test' }]);

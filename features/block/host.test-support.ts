@@ -71,10 +71,12 @@ export function scratchFolder(context: TestContext): string {
   return folder;
 }
 
+/** The real clocks. A test can start several hosts, so each must restore these, and not what it has found. */
+const [{ uptime }, { now }] = [os, Date];
+
 /** Stops the time for the test. Both fields are seconds, and the test may change them. */
 export function stopClock(context: TestContext): { uptime: number; bootedAt: number } {
   const clock = { uptime: 1000, bootedAt: Date.parse('2030-01-01T00:00:00Z') / 1000 - 1000 };
-  const [{ uptime }, { now }] = [os, Date];
   [os.uptime, Date.now] = [() => clock.uptime, () => (clock.bootedAt + clock.uptime) * 1000];
   syncBuiltinESMExports();
   context.after(() => {

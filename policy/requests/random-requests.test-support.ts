@@ -66,7 +66,13 @@ const serverNames = some(fc.oneof(fc.constantFrom(...NAMES), namePattern));
 export const requestRules: fc.Arbitrary<object> = fc.oneof(
   { weight: 3, arbitrary: fc.record({ rules: http }) },
   { weight: 2, arbitrary: fc.record({ rules: fc.record({ kafka: some(kafkaRule) }) }) },
-  { weight: 1, arbitrary: fc.record({ serverNames }) },
+  {
+    weight: 1,
+    arbitrary: fc.record(
+      { serverNames, otherProtocols: fc.constant(true) },
+      { requiredKeys: ['serverNames'] },
+    ),
+  },
   {
     weight: 1,
     arbitrary: fc.record({ originatingTLS: tls, rules: http }, { requiredKeys: ['originatingTLS'] }),

@@ -157,6 +157,7 @@ test(`loses no acknowledged write in at least ${ROUNDS} power failures`, async (
   assert.deepEqual(readdirSync(path.dirname(file)).toSorted(), [
     'authority.pem',
     'history',
+    'policy-history',
     'store.json',
     'store.json.journal',
   ]);

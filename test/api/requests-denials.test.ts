@@ -84,7 +84,7 @@ test('a denial has no item if a limit applies, or if the rules are for other hos
   assert.deepEqual(await linesOf('GET /a'), expected);
   await apply({ egress: httpSide([{ host: String.raw`other\.test`, path: '/b' }]) });
   assert.deepEqual(await linesOf('GET /a'), expected);
-  assert.equal((await linesOf('GET /a', 'Host: other.test')).length, 5);
+  assert.equal((await linesOf('GET /a', 'Host: other.test')).length, 6);
 });
 
 test('a denial by ingress rules has only its first line, also if the client has rules', async () => {

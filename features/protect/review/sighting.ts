@@ -79,22 +79,19 @@ export function toSighting(flow: api.Flow, kind: Sighting['kind']): Sighting | u
   const inside = insideName(flow.source);
   if (inside === undefined && flow.reasonCode === DROP_HOST_POLICY_DENIED)
     return withId({ kind, flow, client: WORLD, server: 'host', port: '' });
-  // A client of the LAN gets its own entry, so that allowing it does not open the port to the world.
-  const range = inside === undefined && kind === 'denied' ? privateRangeAround(flow.source.ip) : undefined;
-  const client = inside ?? range?.replace(/^(.*:.*)\//, '[$1]/') ?? WORLD;
+  const client = inside ?? outsideClient(flow.source.ip, kind);
   const name = refusedLookup(flow);
   // A lookup shows no port. If the client wants another one than that of HTTPS, its next attempt gets an entry.
   if (name !== undefined) return withId({ kind, flow, client, server: name, port: '443/tcp' });
-  return withId(
-    {
-      kind,
-      flow,
-      client,
-      server: insideName(flow.destination) ?? outsideName(flow),
-      port: portText(flow),
-    },
-    hasOtherName(flow) && isDnsName(outsideName(flow)) ? 'other name' : '',
-  );
+  const server = insideName(flow.destination) ?? outsideName(flow);
+  const detail = hasOtherName(flow) && isDnsName(server) ? 'other name' : '';
+  return withId({ kind, flow, client, server, port: portText(flow) }, detail);
+}
+
+/** A denied client of the LAN gets its own entry, so that allowing it does not open the port to the world. */
+function outsideClient(address: string, kind: Sighting['kind']): string {
+  const range = kind === 'denied' ? privateRangeAround(address) : undefined;
+  return range?.replace(/^(.*:.*)\//, '[$1]/') ?? WORLD;
 }
 
 /** Returns the name of a container or a host. A container whose name could mean something else is marked. */

@@ -168,7 +168,7 @@ test('an override that has vanished is written again without new traffic, and ca
 test('a second run writes to the file of the first, although the project does not name it yet', async (t) => {
   const { target, run, read, recorded } = await shop(t);
   await run({ web: ['db:1'] });
-  const unread = target.replace('override', 'weir');
+  const unread = target.replace('override.yaml', 'weir.yaml');
   renameSync(target, unread);
   for (const service of recorded().services) service.path = unread;
   await run({ web: ['db:2'] });
