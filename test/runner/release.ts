@@ -6,8 +6,8 @@ import { compiledPath } from './test-files.ts';
 /** The commit of the last release. It also has a row in test/peers.txt. */
 const LAST_RELEASE = 'c8f1c6d2';
 
-function only(context: Context, name: string): Context {
-  return { ...context, files: context.files.filter((file) => isNamed(file, name)) };
+function only(context: Context, ...names: string[]): Context {
+  return { ...context, files: context.files.filter((file) => isNamed(file, ...names)) };
 }
 
 /** Runs a script that takes long, unless it has passed for the present product. Its pass is recorded like that of a test. */
@@ -36,7 +36,7 @@ const STEPS: Record<string, (context: Context) => Promise<unknown>> = {
   node: ({ runner, command }) =>
     runner.step("tests with this machine's Node.js", ['scripts/test', '--node', '--resume', command.word]),
   long: MODES.long,
-  upgrade: (context) => MODES.long(only(context, 'rolling-upgrade')),
+  upgrade: (context) => MODES.long(only(context, 'rolling-upgrade', 'rolling-upgrade-older')),
   'dockerd-26': (context) => runWithDockerd(context, '26'),
   'dockerd-28': (context) => runWithDockerd(context, '28'),
   // The next two steps run the long files with tests that the step `long` skips.
