@@ -320,7 +320,7 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
   },
   {
     name: 'shapes of stacks',
-    files: 'adopt-restarts adopt-shapes',
+    files: 'adopt-restarts adopt-shapes adopt-shapes-28',
     peers: 'compose dockerd-28',
     concerns: 'features/adopt features/suggest/cli',
   },

@@ -10,7 +10,7 @@ export { digestInTurns } from './in-turns.ts';
 export { BlockLists } from './block-lists.ts';
 export type { DomainLists } from './domains/domain-lists.ts';
 export { Dropper } from './dropper/dropper.ts';
-export { loadAtBoot } from './load-at-boot.ts';
+export { liftLists, loadAtBoot } from './load-at-boot.ts';
 export type { Entries } from './entries.ts';
 export type { Needed } from './exemptions.ts';
 export { BLOCK_FOLDER } from './list-files.ts';

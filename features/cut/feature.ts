@@ -43,7 +43,7 @@ const renamesSubsystem = defineSubsystem({
       },
       leave: (key) => next.leave(key),
     }));
-    return { formerNames, serve: () => void policy.onChange.add(() => void formerNames.update()) };
+    return { formerNames, serve: () => policy.onChange.add(() => void formerNames.update()) };
   },
 });
 

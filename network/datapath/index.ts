@@ -46,7 +46,7 @@ export type { PortRequest } from './service/published-ports.ts';
 export { PolicyTooLargeError } from './policy/map.ts';
 export { type HostView, type Uplink, chooseUplinks } from './uplink/choice.ts';
 export { Probes } from './overlay/probes.ts';
-export { configureTraces } from './config.ts';
+export { configure, configureTraces } from './config.ts';
 export { isAuthenticated, isEncryptedPath } from './encrypted-path.ts';
 export {
   MESH_DEVICE,

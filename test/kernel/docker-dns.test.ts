@@ -14,10 +14,9 @@ import {
   decodeAnswer,
   loadResolver,
 } from '../../bpf/index.ts';
-import { DOCKER_DNS, DockerResolvers, type QueryShare } from '../../network/datapath/index.ts';
+import { configure, DOCKER_DNS, DockerResolvers, type QueryShare } from '../../network/datapath/index.ts';
 import { hasFeature, KernelError, RingBuffer, testRun } from '../../base/kernel/index.ts';
-import { liftLists } from '../../features/block/load-at-boot.ts';
-import { configure } from '../../network/datapath/config.ts';
+import { liftLists } from '../../features/block/index.ts';
 import { Packet } from '../support/packet.ts';
 import { Sandbox } from './sandbox.ts';
 import { scratchBpffs } from './scratch.ts';

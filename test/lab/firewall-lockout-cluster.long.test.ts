@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
+import { setPolicy } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import type { LabHost } from './host.ts';
 import { until } from './run.ts';
@@ -29,6 +30,16 @@ async function hasRule(host: LabHost, text: string): Promise<boolean> {
 
 test("join and restore are refused if the cluster's policy would cut a session", async () => {
   const [, token = ''] = /cluster join (\S+)/.exec(await first.weir('cluster', 'init')) ?? [];
+  await setPolicy(second, [
+    {
+      labels: ['weir:protect=db'],
+      description: 'enforced since 2026-03-01',
+      endpointSelector: { matchLabels: { 'weir:name': 'db' } },
+      egress: [{}],
+    },
+  ]);
+  await refuses(second, ['cluster', 'join', token], /policy of the cluster would open db/);
+  await second.weir('protect', '--all', '--off', '--yes');
   await second.weir('firewall', 'set', 'all:443');
   await refuses(second, ['cluster', 'join', token], /would open all ports of this host/);
   await first.weir('firewall', 'set', '--all-hosts', 'remote-node:22');
