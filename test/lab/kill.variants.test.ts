@@ -72,7 +72,10 @@ async function footprint(host: LabHost): Promise<Footprint> {
     ),
     // the programs for Docker's DNS server stay loaded from the first container on
     pins: await lines('find', '/sys/fs/bpf', '-not', '-path', '*/weir/resolver*'),
-    files: readdirSync(`/proc/${host.machine.pid}/root/var/lib/weir`).toSorted(),
+    // These two are written in the background, the first only after a denial.
+    files: readdirSync(`/proc/${host.machine.pid}/root/var/lib/weir`)
+      .filter((name) => !/^(review\.json|policy-history)/.test(name))
+      .toSorted(),
     endpoints: (await callApi<api.Endpoint[]>(host, '/v1/endpoints')).length,
     bpfEndpoints: (await callApi<api.BpfEndpoint[]>(host, '/v1/bpf/endpoint')).length,
     allocated: pools.reduce((sum, pool) => sum + pool.allocated, 0),
