@@ -107,7 +107,12 @@ export function ruleDifferences(
       const found = services.filter((_service, at) => states[at]!.includes(state));
       return found.length === 0
         ? []
-        : [`the rules for ${found.map(({ name }) => name).join(', ')} in ${found[0]!.path} ${text}`];
+        : [
+            `the rules for ${found
+              .map(({ name }) => name)
+              .toSorted()
+              .join(', ')} in ${found[0]!.path} ${text}`,
+          ];
     };
     const suggest = `weir policy suggest --project ${shellWord(project)}`;
     return [
