@@ -39,6 +39,7 @@ import { withOneForScanners } from './review/decisions.ts';
 import { EntryFile } from './review/entry-file.ts';
 import { withOwnNames } from './review/own-names.ts';
 
+const ENTRY_FILE = 'review.json';
 const DAY_SECONDS = 86_400;
 const UPDATE_MS = 5_000;
 const RETRY_MS = 5_000;
@@ -160,7 +161,7 @@ const reviewSubsystem = defineSubsystem({
   needs: [protectSubsystem, monitorSubsystem, notifySubsystem],
   open: ({ protector, config, flowLog, notifier, supervisor, log }) => {
     const { entries } = protector;
-    const file = new EntryFile(join(config.stateDir, 'review.json'), entries);
+    const file = new EntryFile(join(config.stateDir, ENTRY_FILE), entries);
     entries.onAdded.add(({ kind, id, client, server, port }) =>
       notifier.send({ kind, id, text: `${client} -> ${server} ${port}`.trim() }),
     );
@@ -213,4 +214,7 @@ const expirySubsystem = defineSubsystem({
   },
 });
 
-export const protectFeature: Feature = { subsystems: [reviewSubsystem, expirySubsystem] };
+export const protectFeature: Feature = {
+  subsystems: [reviewSubsystem, expirySubsystem],
+  stateFiles: [`${ENTRY_FILE}*`],
+};
