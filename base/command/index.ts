@@ -11,5 +11,6 @@ export { facts, table, hostPort } from './table.ts';
 export { openScreen, type Screen, type Size } from './screen.ts';
 export { addHostOption, emptyProgram, execute } from './execute.ts';
 export { durationText, forSeconds, parseDuration, sinceSeconds } from './duration.ts';
+export { Dialog } from './dialog.ts';
 export { inCluster } from './in-cluster.ts';
 export { isUnmatched } from './unmatched.ts';

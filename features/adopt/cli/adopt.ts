@@ -8,11 +8,11 @@
  */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { createInterface } from 'node:readline';
 import {
   type Client,
   CommandError,
   type Context,
+  Dialog,
   FAILED,
   type Io,
   type OutputOptions,
@@ -64,15 +64,10 @@ function outliveTerminal(): void {
 }
 
 async function isConfirmed(io: Io): Promise<boolean> {
-  const input = io.openStdin();
-  if (input.isTTY !== true)
+  using dialog = Dialog.open(io);
+  if (dialog === undefined)
     throw usage('weir adopt cannot ask without a terminal', 'pass --yes, or --dry-run');
-  io.err('Go on? [y/N] ');
-  for await (const line of createInterface({ input, terminal: false, signal: io.interrupted })) {
-    input.destroy();
-    return /^y(es)?$/i.test(line.trim());
-  }
-  return false;
+  return await dialog.confirm();
 }
 
 /**

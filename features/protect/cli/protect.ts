@@ -5,6 +5,7 @@ import {
   collect,
   CommandError,
   type Context,
+  Dialog,
   forSeconds,
   type Io,
   type OutputOptions,
@@ -15,7 +16,6 @@ import {
   withOutput,
 } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
-import { Dialog } from './dialog.ts';
 import { behindText, changeText, isEmptyChange, labelsText, protectionText } from './text.ts';
 
 interface Options extends OutputOptions {
@@ -59,8 +59,7 @@ async function confirm(io: Io, plan: api.ProtectionChange): Promise<void> {
       'weir protect cannot ask without a terminal, and has changed nothing',
       'pass --yes, or --dry-run',
     );
-  if (!/^y(es)?$/.test((await dialog.ask('Go on? [y/N] ')) ?? ''))
-    throw new CommandError('nothing was changed');
+  if (!(await dialog.confirm())) throw new CommandError('nothing was changed');
 }
 
 async function change(

@@ -4,6 +4,7 @@ import {
   type Client,
   CommandError,
   type Context,
+  Dialog,
   forSeconds,
   type Io,
   type OutputOptions,
@@ -14,7 +15,6 @@ import {
   withOutput,
 } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
-import { Dialog } from './dialog.ts';
 import { behindText, changeText, distanceText, rulesText } from './text.ts';
 
 type Action = api.ReviewDecision['action'];
