@@ -8,6 +8,8 @@ import { innerRules } from '../../features/adopt/feature.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 
 enterOwnNamespace();
+// The sets are empty: a rule counts whatever its set contains, because that can change at any time.
+execSync('ipset create peers hash:net && ipset create peers6 hash:net family inet6');
 
 const [NET, NET6] = ['172.18.0.0/16', 'fd00:18::/64'];
 const found = (): string[] => innerRules('br-shop', [parseCidr(NET), parseCidr(NET6)], [8080]);
@@ -27,6 +29,10 @@ const IPV4: [string[], number?][] = [
   [['8080', '8080:8081'].map((ports) => `-p tcp -m conntrack --ctorigdstport ${ports} -j DROP`), 2],
   [['-p tcp -m conntrack ! --ctorigdstport 8080 -j DROP'], 1],
   [['-m mark --mark 7 -j DROP'], 1],
+  [['-m connmark --mark 7 -j DROP'], 1],
+  [['-i eth0 -m set --match-set peers src -j DROP', '-m set --match-set peers dst -j DROP'], 2],
+  [['-m set ! --match-set peers src -j DROP'], 1],
+  [['-m set --match-set peers src -j RETURN', `-d ${NET} -j DROP`], 2],
   [['INVALID', 'NEW'].map((state) => `-m state --state ${state} -j DROP`), 2],
   [['-m conntrack ! --ctstate ESTABLISHED,RELATED -j DROP'], 1],
   [['-i br-+ ! -o eth0 -j DROP'], 1],
@@ -49,6 +55,7 @@ const IPV4: [string[], number?][] = [
   ],
 ];
 const IPV6: typeof IPV4 = [
+  [['-m set --match-set peers6 src -j DROP'], 1],
   [['fd00:19::7', 'fd00:18::7'].map((address) => `-m conntrack --ctorigsrc ${address} -j DROP`), 2],
   [[`-s ${NET6} -d fd00:18::4/126 -j DROP`], 1],
   [[`-s ${NET6} ! -d fc00::/7 -j DROP`]],
