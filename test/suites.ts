@@ -46,6 +46,12 @@ const UNIT: Omit<Suite, 'part'>[] = [
     sharesProcess: 'always',
   },
   {
+    name: 'advice',
+    folder: 'test/advice',
+    files: '*',
+    concerns: 'policy/advice features/protect features/sandbox/cli features/trace/host ui/model',
+  },
+  {
     name: 'test tools',
     folder: 'test',
     files: 'runner/* faults/* evidence/* interfaces/* support/*',
@@ -126,6 +132,12 @@ const API: Omit<Suite, 'part'>[] = [
     concerns: 'base/kernel bpf/loader',
   },
   {
+    name: 'rules within bridges',
+    folder: 'test/kernel',
+    files: 'inner-rules',
+    concerns: 'features/adopt base/kernel/firewall',
+  },
+  {
     name: 'resumed connections',
     folder: 'test/kernel',
     files: 'resumed-connections',
@@ -181,7 +193,7 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
     files:
       'blocked-domains dns-rules hubble loopback-dns protect requests-labels secret-access suggest-names',
     sharesProcess: 'by default',
-    concerns: `${PROXY} features/block features/names features/secrets features/suggest observe/hubble`,
+    concerns: `${PROXY} features/block features/names features/protect features/secrets features/suggest observe/hubble`,
   },
   { name: 'a protected year', files: 'protect-year', concerns: 'features/protect features/suggest' },
   { name: 'settings of dockerd', files: 'dockerd-settings', concerns: 'driver ipam network/datapath/stack' },

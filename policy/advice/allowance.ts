@@ -27,7 +27,7 @@ import {
   HTTPS,
   openedByPort,
   openedContainers,
-  openedHosts,
+  openedEntity,
   openedRequests,
 } from './also-opens.ts';
 import {
@@ -37,7 +37,7 @@ import {
   isBareName,
   isContainer,
   labelValues,
-  refusedName,
+  refusedLookup,
   serviceSelector,
 } from './peers.ts';
 
@@ -102,7 +102,7 @@ export function findAllowance(flow: api.Flow, direction: Direction, select = ser
   const peer =
     direction === 'egress' ? serverPart(flow, select) : addressedPart(flow, flow.source, 'from', select);
   const { name, others = [] } = peer;
-  const attempt = refusedName(flow) === undefined ? flow : asHttps(flow);
+  const attempt = intendedFlow(flow);
   const port = portPart(attempt, name);
   const ruleItems: object[] = peer.fields && port.fields ? [{ ...peer.fields, ...port.fields }] : [];
   if (ruleItems.length > 0 && name !== undefined)
@@ -120,8 +120,9 @@ export function findAllowance(flow: api.Flow, direction: Direction, select = ser
   return { reason, ruleItems, alsoOpens: ruleItems.length > 0 ? alsoOpens : [] };
 }
 
-/** Returns the connection that most likely was to follow a refused DNS query. */
-function asHttps(flow: api.Flow): api.Flow {
+/** Returns the connection that most likely was to follow a refused lookup. Any other flow is returned as it is. */
+export function intendedFlow(flow: api.Flow): api.Flow {
+  if (refusedLookup(flow) === undefined) return flow;
   return { ...flow, protocol: 'TCP', destination: { ...flow.destination, port: HTTPS } };
 }
 
@@ -150,7 +151,7 @@ export function addressText(address: string): string {
  */
 function serverPart(flow: api.Flow, select: typeof serviceSelector): Part {
   const { destination } = flow;
-  const refused = refusedName(flow);
+  const refused = refusedLookup(flow);
   if (refused !== undefined) {
     if (/\.(in-addr|ip6)\.arpa$/.test(refused))
       return { reason: 'a reverse lookup, which few programs need' };
@@ -199,7 +200,7 @@ function addressedPart(
 ): Part {
   const entity = hostEntity(peer);
   if (entity !== undefined)
-    return { text: entity, fields: { [`${prefix}Entities`]: [entity] }, others: openedHosts(entity) };
+    return { text: entity, fields: { [`${prefix}Entities`]: [entity] }, others: openedEntity(entity) };
   if (isKnownContainer(peer)) return containerPart(flow, peer, prefix, select);
   return { text: addressText(peer.ip), fields: { [`${prefix}CIDR`]: [peer.ip] } };
 }

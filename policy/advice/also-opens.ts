@@ -1,5 +1,5 @@
 /**
- * Says what an advised rule opens besides the denied flow, because rules cannot always be that narrow. Each text completes
+ * Describes what an advised rule opens besides the denied flow, because rules cannot always be that narrow. Each text completes
  * the sentence "It also opens …". The texts describe the item of a label; the same advice in a policy file opens no more.
  */
 // past the index: see peers.ts
@@ -17,11 +17,15 @@ export function openedByPort(
   name: string | undefined,
 ): string[] {
   if (name === undefined || request?.kind === 'http') return [];
-  if (protocol !== 'TCP' || (port !== HTTP && port !== HTTPS))
-    return [`that port of other sites at the addresses of ${name}`];
+  if (protocol !== 'TCP' || (port !== HTTP && port !== HTTPS)) return openedSites(name);
   // Where the proxy inspects all HTTPS, it passes nothing else.
   if (port === HTTP || source.labels.includes('weir:inspect=all')) return [];
   return [`protocols other than TLS on port ${HTTPS} at the addresses of ${name}`];
+}
+
+/** Returns what a rule for a DNS name opens if the proxy does not check that name. */
+export function openedSites(name: string): string[] {
+  return [`that port of other sites at the addresses of ${name}`];
 }
 
 /** Returns what a rule opens among the requests or lookups that a connection carries. */
@@ -56,7 +60,13 @@ export function openedContainers(selector: Record<string, string>, text: string 
   return [hasProject ? `every replica of ${name}` : `every service named ${name} on its network`];
 }
 
-/** Returns what `host` or `remote-node` stands for. */
-export function openedHosts(entity: string): string[] {
-  return [entity === 'host' ? 'every address of the host' : 'every other host of the cluster'];
+const ENTITIES = new Map([
+  ['host', ['every address of the host']],
+  ['remote-node', ['every other host of the cluster']],
+  ['world', ['every outside address, also of the LAN']],
+]);
+
+/** Returns what a peer stands for if it is an entity, such as `host`. */
+export function openedEntity(peer: string): string[] {
+  return ENTITIES.get(peer) ?? [];
 }

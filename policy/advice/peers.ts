@@ -73,3 +73,8 @@ export function crossesNetworks({ source, destination }: api.Flow): boolean {
 export function refusedName(flow: api.Flow): string | undefined {
   return flow.dnsName ?? (flow.reasonCode === 0 ? undefined : flow.dns?.query);
 }
+
+/** Returns the name whose lookup the client's rules have refused. A DNS server that refuses a query lacks a rule for its port. */
+export function refusedLookup(flow: api.Flow): string | undefined {
+  return flow.direction === 'ingress' ? undefined : refusedName(flow);
+}

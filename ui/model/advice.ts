@@ -24,7 +24,7 @@ import {
   hostEntity,
   isContainer,
   labelValues,
-  refusedName,
+  refusedLookup,
   serviceSelector,
 } from '../../policy/advice/peers.ts';
 import { ignoresImports, ruleHome, RUN_OPTIONS } from '../../policy/advice/rule-home.ts';
@@ -49,7 +49,7 @@ export interface Advice {
    * Rules to import. They only allow: `enableDefaultDeny` is off, so that other traffic of the container is not affected.
    */
   rules?: api.Rule[];
-  /** Commands or options to copy, where neither a label nor an import is the way. */
+  /** Commands or options to copy, if neither a label nor an import applies. */
   commands?: { title: string; text: string }[];
   /** What the advice allows besides the flow. */
   alsoOpens?: string[];
@@ -122,7 +122,7 @@ function notesOn(flow: api.Flow, direction: Direction, item: string | undefined)
     notes.push(
       `This admits ${flow.source.ip}, the client of this attempt. Use it only if you know that address.`,
     );
-  if (refusedName(flow) !== undefined)
+  if (refusedLookup(flow) !== undefined)
     notes.push('The DNS query was refused, so the port is not known. Change 443 if it is another one.');
   else if (direction === 'egress' && flow.destination.port === DNS_PORT)
     notes.push('For one site, allow its name instead of port 53, as in example.com:443.');

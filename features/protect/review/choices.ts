@@ -1,7 +1,8 @@
 /**
  * Finds the lines that allow or deny an entry of `weir review`. A connection has up to two "sides" with rules: the client's
  * egress and the server's ingress. A side that `weir protect` manages gets `allow`. One that has its own rules gets `extend`,
- * and only if it denies the connection, because a further allow would lift its rules on requests.
+ * and only if it denies the connection, because a further allow would lift its rules on requests. This file chooses
+ * the sides and their peers. The entry, and what else it opens, come from policy/advice.
  *
  * For example, the protected `web` is denied at `cache:6379`, which has the label `weir.ingress=api:6379`. Allowing adds
  * `allow cache@shop:6379/tcp` for web, and `extend web@shop:6379/tcp` for cache as long as its label has this value.
@@ -9,8 +10,14 @@
 import { type api, DROP_HOST_POLICY_DENIED, parseCidr } from '../../../base/core/index.ts';
 import { isWritable, type Named, namedBy } from '../../../observe/index.ts';
 // past the index: see sighting.ts
-import { addressText, findAllowance, isDnsName } from '../../../policy/advice/allowance.ts';
-import { openedByPort, openedRequests } from '../../../policy/advice/also-opens.ts';
+import { addressText, isDnsName } from '../../../policy/advice/allowance.ts';
+import {
+  adviseConnection,
+  adviseRequest,
+  connectionEntry,
+  type ListAdvice,
+  type ListTarget,
+} from '../../../policy/advice/list-entry.ts';
 import { hostEntity, isContainer } from '../../../policy/advice/peers.ts';
 import {
   type Direction,
@@ -51,7 +58,8 @@ export interface Choices {
 
 type OfFlow = Sighting & { flow: api.Flow };
 
-interface Side extends Omit<Line, 'action'> {
+interface Side extends Omit<Line, 'action'>, ListAdvice {
+  target: ListTarget;
   labels: readonly string[];
   /** It is `off` too if other rules decide. */
   state: Scope['state'];
@@ -79,12 +87,12 @@ function listSides(view: PolicyView, sighting: OfFlow): Side[] {
     const text = other ? exactPeer(other, own) : outsidePeer(view, sighting, direction, own);
     const state = containerState(view.protection, own);
     const isManaged = state !== 'off' && !view.hasOwnRules(memberAt(peer), direction);
-    const entry =
-      withPort(text, sighting) +
-      (isManaged && isDnsName(text) && hasOtherName(sighting.flow) ? ANY_NAME : '');
-    return [
-      { selector: own.selector, direction, entry, labels: peer.labels, state: isManaged ? state : 'off' },
-    ];
+    const anyName = isManaged && isDnsName(text) && hasOtherName(sighting.flow) ? ANY_NAME : '';
+    const skipsName = isDnsName(sighting.server) && (anyName !== '' || text !== sighting.server);
+    const target = { peer: text, port: sighting.port, ...(skipsName && { uncheckedName: sighting.server }) };
+    const { entry, alsoOpens } = adviseConnection(sighting.flow, target);
+    const line = { selector: own.selector, direction, entry: entry + anyName };
+    return [{ ...line, target, alsoOpens, labels: peer.labels, state: isManaged ? state : 'off' }];
   };
   // If a DNS server refuses a query, the client may ask for that name already, and needs no more.
   return [
@@ -94,7 +102,7 @@ function listSides(view: PolicyView, sighting: OfFlow): Side[] {
 }
 
 function withPort(peer: string, { port }: Sighting): string {
-  return port === '' ? peer : `${peer}${port === 'icmp' ? '/' : ':'}${port}`;
+  return connectionEntry({ peer, port });
 }
 
 function outsidePeer(
@@ -160,6 +168,10 @@ export function newcomerLines(view: PolicyView, member: Member): Line[] {
   }));
 }
 
+function isListed(view: PolicyView, { selector, direction, entry }: Side): boolean {
+  return view.list(selector, direction).some((line) => line.entry === entry);
+}
+
 /** Whether a sighting still waits for a decision under these rules. */
 export function isUndecided(view: PolicyView, sighting: Sighting): boolean {
   if (view.dismissed.has(sighting.id)) return false;
@@ -171,11 +183,9 @@ export function isUndecided(view: PolicyView, sighting: Sighting): boolean {
       flow.direction === 'unknown' ||
       denialBy(view, sighting, flow.direction) !== undefined
     );
-  const isListed = ({ selector, direction, entry }: Side): boolean =>
-    view.list(selector, direction).some((line) => line.entry === entry);
   return (
     !hasInternet(view, sighting) &&
-    listSides(view, sighting).some((side) => side.state === 'learning' && !isListed(side))
+    listSides(view, sighting).some((side) => side.state === 'learning' && !isListed(view, side))
   );
 }
 
@@ -214,35 +224,31 @@ export function findChoices(view: PolicyView, sighting: Sighting): Choices {
       sighting.kind === 'denied' &&
       (direction === sighting.flow.direction || denialBy(view, sighting, direction)),
   );
-  const isAllowed = ({ selector, direction, entry: text }: Side): boolean =>
-    view.list(selector, direction).some((line) => line.entry === text);
-  const open = managed.filter((side) => !isAllowed(side));
+  const open = managed.filter((side) => !isListed(view, side));
   // A denied request says nothing about the other requests on its port.
   const deny =
     open.length === 0 || (sighting.flow.request && denying.length > 0)
       ? ignore
       : open.flatMap((side) => denialLines(side, sighting));
-  const { allow, note = widthNote(sighting, allow) } = allowLines(open, denying, sighting.flow);
+  const { allow, note } = allowLines(open, denying, sighting.flow);
   return { allow, deny, ...(note && { note }) };
 }
 
-/** Says what these lines allow, where client, server and port do not. Containers are named exactly, unlike in a label's advice. */
-function widthNote({ flow, server }: OfFlow, lines: readonly Line[]): string {
-  if (isRefusedByServer(flow)) return '';
-  if (lines.some(({ entry }) => isUnchecked(entry)))
-    return `it sends another server name or none, so allowing also opens the other sites at the addresses of ${server}`;
-  const request = lines.map(({ entry }) => splitItem(entry).request).find(Boolean);
-  const { request: _request, ...connection } = flow;
-  const name = lines.some(({ entry }) => isDnsEntry(entry)) ? server : undefined;
-  const advised = request === undefined ? connection : flow;
-  const others = refusedLookup(flow)
-    ? findAllowance(flow, 'egress').alsoOpens
-    : [...openedByPort(advised, name), ...openedRequests(advised, name !== undefined)];
+/** Describes what these entries allow, as far as client, server and port do not show it. */
+function widthNote(advised: readonly ListAdvice[]): string {
+  const request = advised
+    .filter(({ entry }) => !isUnchecked(entry))
+    .map(({ entry }) => splitItem(entry).request)
+    .find(Boolean);
+  const others = [...new Set(advised.flatMap(({ alsoOpens }) => alsoOpens))];
+  const cause = advised.some(({ entry }) => isUnchecked(entry))
+    ? 'it sends another server name or none, so '
+    : '';
   const parts = [
     request && `adds only ${request}`,
     others.length > 0 && `also opens ${others.join(', and ')}`,
   ].filter(Boolean);
-  return parts.length === 0 ? '' : `allowing ${parts.join(', and ')}`;
+  return parts.length === 0 ? '' : `${cause}allowing ${parts.join(', and ')}`;
 }
 
 function foldedChoices(side: Side | undefined, ignore: Line[]): Choices {
@@ -269,19 +275,16 @@ function allowLines(
   flow: api.Flow,
 ): Omit<Choices, 'deny'> {
   const allow = managed.map((side) => lineFor(side, 'allow'));
+  const advised: ListAdvice[] = [...managed];
   for (const side of denying) {
-    const advice = flow.request && findAllowance(flow, side.direction);
-    if (advice !== undefined && (advice.item === undefined || advice.ruleItems.length === 0))
-      return {
-        allow: [],
-        note: advice.reason ?? `only its label can allow that: add ${advice.item} to weir.${side.direction}`,
-      };
+    const advice = adviseRequest(flow, side.direction, side.target);
+    if ('reason' in advice) return { allow: [], note: advice.reason };
     const [label] = labelValues(side.labels, labelKey(side.direction));
     const selector = { ...side.selector, ...(label !== undefined && { [labelKey(side.direction)]: label }) };
-    const entry = `${side.entry} ${splitItem(advice?.item ?? '').request}`.trim();
-    allow.push(lineFor({ ...side, selector, entry }, 'extend'));
+    allow.push(lineFor({ ...side, selector, entry: advice.entry }, 'extend'));
+    advised.push(advice);
   }
   return allow.length > 0
-    ? { allow }
+    ? { allow, note: isRefusedByServer(flow) ? '' : widthNote(advised) }
     : { allow, note: 'no further rule would help; `weir observe --verdict DROPPED` has the reason' };
 }

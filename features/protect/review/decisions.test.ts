@@ -3,8 +3,6 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { sized } from '../../../base/core/long.test-support.ts';
-import * as fc from '../../../base/core/random.test-support.ts';
 import { DB_OUT, DB_WEB, enforcedSite, manyServers, Site, WEB_API, WEB_DB } from '../site.test-support.ts';
 import { EntryFile } from './entry-file.ts';
 
@@ -24,36 +22,22 @@ test('a denial is listed and announced once, with its first and last time on all
   );
 });
 
-test('allowing an entry adds the rules that it shows, and opens its connection and no other', async () => {
-  const containers = ['shop/web', 'shop/db', 'blog/db'];
-  const all = containers.flatMap((from) =>
-    [...containers, 'api.example', '203.0.113.9']
-      .filter((to) => to !== from)
-      .flatMap((to) => [`${from} ${to} 443`, `${from} ${to} 22`]),
-  );
-  const labels = fc.subarray(['container:weir.ingress=web:22', 'container:weir.egress=api.example:22']);
-  await fc.assert(
-    fc.asyncProperty(
-      fc.constantFrom(...all),
-      fc.array(labels, { minLength: 3, maxLength: 3 }),
-      fc.subarray(containers),
-      async (wanted, own, names) => {
-        const site = new Site([]);
-        for (const [at, name] of containers.entries()) site.run(name, ...own[at]!);
-        await site.protect('enforce', { names });
-        const before = site.connect(...all);
-        fc.pre(!before.includes(wanted));
-        const { allows, id } = (await site.entries()).get(`denied ${wanted}/tcp`)!;
-        const { added } = await site.decide('allow', `denied ${wanted}/tcp`);
-        assert.deepEqual(
-          added,
-          allows.map((rule) => ({ ...rule, decision: id })),
-        );
-        assert.deepEqual(new Set(site.connect(...all)), new Set([...before, wanted]));
-      },
-    ),
-    { numRuns: sized(12, 500) },
-  );
+test('allowing an entry adds the rules that it shows at both ends, whether a label or the protection closes them', async () => {
+  for (const ofClient of [[], ['container:weir.egress=none']])
+    for (const ofServer of [[], ['container:weir.ingress=none']]) {
+      const site = new Site(['blog/db', 'blog/web']);
+      site.run('shop/db', ...ofClient);
+      site.run('shop/web', ...ofServer);
+      await site.protect('enforce', { names: ['shop'] });
+      site.expect([], [DB_WEB]);
+      const { allows, id } = (await site.entries()).get(DENIAL)!;
+      const { added } = await site.decide('allow', DENIAL);
+      assert.deepEqual(
+        added,
+        allows.map((rule) => ({ ...rule, decision: id })),
+      );
+      site.expect([DB_WEB], ['blog/db shop/web 80', 'shop/db blog/web 80', 'shop/db shop/web 81']);
+    }
 });
 
 test('a denied entry does not come back until the decision is undone', async () => {
