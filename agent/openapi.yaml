@@ -1731,7 +1731,7 @@ components:
         list: { type: string }
         entries: { type: integer, description: Size of the list afterwards }
         domains:
-          { type: integer, description: 'Domains and exceptions afterwards, if the change has brought any' }
+          { type: integer, description: 'Domains and exceptions afterwards, if the change contains any' }
         skipped: { type: integer, description: Items in files of domains that weir cannot use }
         added: { type: integer }
         removed: { type: integer }
@@ -1967,7 +1967,7 @@ components:
         protocol: { type: string, enum: [TCP, UDP, SCTP] }
         openTo:
           type: array
-          description: '`all`, or CIDRs, @SETs, `remote-node`, `host` and `containers`; empty if nobody reaches it'
+          description: '`all`, or CIDRs, @SETs, `remote-node`, `host` and `containers`; empty if no client reaches it'
           items: { type: string }
         except: { type: array, items: { type: string }, description: Ranges within `openTo` that are denied }
     ClusterEndpoints:
@@ -2148,7 +2148,11 @@ components:
       required: [revision, time, rules]
       properties:
         revision: { type: integer }
-        time: { type: string, description: RFC 3339; without an origin it says when a host first saw it }
+        time:
+          {
+            type: string,
+            description: RFC 3339; without an origin it is the time when a host first saw the revision,
+          }
         rules: { type: integer, description: The number of its rules }
         origin: { $ref: '#/components/schemas/PolicyOrigin' }
         summary: { $ref: '#/components/schemas/ChangeSummary' }

@@ -30,7 +30,7 @@ export const EXAMPLES: readonly Example[] = [
   ],
   ['weir policy import rules.yaml --dry-run', 'show which verdicts the rules of this file would change'],
   ['weir policy validate compose.yaml', "check weir's labels and rules in this file"],
-  ['weir policy history', 'list who has changed the policy, and when'],
+  ['weir policy history', 'list the revisions of the policy, with time and user'],
   ['weir policy history 12', 'show what revision 12 has changed'],
   [
     'weir policy revert 11 --rollback 60s',

@@ -1,6 +1,6 @@
 /**
  * `weir protect` and `weir review` store what they decide as imported rules with the label `weir:protect=NAME`. This file
- * has the little that the rest of the policy must know about them. features/protect writes and reads them.
+ * recognizes these rules, and expands their denied names. features/protect writes and reads them.
  */
 import { labelValues } from './advice/peers.ts';
 import { DENY_LABEL, denyRules } from './declared/egress-deny.ts';

@@ -55,7 +55,7 @@ export interface BlockChange {
   list: string;
   /** Size of the list afterwards */
   entries: number;
-  /** Domains and exceptions afterwards, if the change has brought any */
+  /** Domains and exceptions afterwards, if the change contains any */
   domains?: number;
   /** Items in files of domains that weir cannot use */
   skipped?: number;
@@ -233,7 +233,7 @@ export interface ContainerPort {
   /** The port of the container */
   port: number;
   protocol: 'TCP' | 'UDP' | 'SCTP';
-  /** `all`, or CIDRs, @SETs, `remote-node`, `host` and `containers`; empty if nobody reaches it */
+  /** `all`, or CIDRs, @SETs, `remote-node`, `host` and `containers`; empty if no client reaches it */
   openTo: string[];
   /** Ranges within `openTo` that are denied */
   except: string[];
@@ -521,7 +521,7 @@ export interface PolicyHistory {
 }
 export interface PolicyHistoryEntry {
   revision: number;
-  /** RFC 3339; without an origin it says when a host first saw it */
+  /** RFC 3339; without an origin it is the time when a host first saw the revision */
   time: string;
   /** The number of its rules */
   rules: number;

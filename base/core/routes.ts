@@ -27,7 +27,7 @@ export interface Call<Id extends OperationId = OperationId> {
   json(): { text: string; value: unknown };
   /** Writes a line to the audit log, with the calling user. */
   audit(change: AuditChange): void;
-  /** The name of the calling user; behind sudo, of the one who has logged in. A GET has none. */
+  /** The name of the calling user; under sudo, the login name. A GET has none. */
   user?: string | undefined;
   request: IncomingMessage;
   /** The raw response. Only routes that stream write to it. */

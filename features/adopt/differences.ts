@@ -105,14 +105,8 @@ export function ruleDifferences(
     );
     const message = (state: RuleState, text: string): string[] => {
       const found = services.filter((_service, at) => states[at]!.includes(state));
-      return found.length === 0
-        ? []
-        : [
-            `the rules for ${found
-              .map(({ name }) => name)
-              .toSorted()
-              .join(', ')} in ${found[0]!.path} ${text}`,
-          ];
+      const names = found.map(({ name }) => name).toSorted();
+      return found.length === 0 ? [] : [`the rules for ${names.join(', ')} in ${found[0]!.path} ${text}`];
     };
     const suggest = `weir policy suggest --project ${shellWord(project)}`;
     return [

@@ -1,6 +1,6 @@
 /**
  * Refuses the DNS queries of containers for the domains of `weir block`, whatever their rules allow, and reports each
- * as a dropped flow. features/block has the lists. Every DNS server of the agent asks here before it applies rules.
+ * as a dropped flow. features/block has the lists. Every DNS server of the agent calls `refuse` before it applies rules.
  */
 import { Listeners } from '../../base/core/index.ts';
 import { DropReason } from '../../bpf/index.ts';

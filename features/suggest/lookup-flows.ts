@@ -35,6 +35,7 @@ interface Client {
 
 type DnsFlow = Pick<api.Flow, 'dns' | 'source' | 'destination'>;
 
+/** Returns the record of an answer from a DNS server that is not configured for the client. */
 function foreignEntry(
   client: Named,
   server: string,

@@ -1,4 +1,4 @@
-/** `weir policy history` and `weir policy revert`: who has changed which rules, and the way back. */
+/** `weir policy history` lists the revisions of the policy, and `weir policy revert` restores one. */
 import type { Command } from 'commander';
 import {
   type Context,

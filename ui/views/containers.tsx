@@ -87,7 +87,7 @@ function Direction(props: { row: Row; rules: api.Rule[]; direction: 'ingress' | 
   );
 }
 
-/** A line of the table. `listed` is missing if the container's host has not said how it is protected. */
+/** A line of the table. `listed` is missing if the container's host has not reported how it is protected. */
 interface Row {
   name: string;
   node: string;
@@ -142,7 +142,7 @@ function joinRows(containers: readonly api.ListedContainer[], all: readonly Endp
   }
   for (const listed of containers) {
     const { id, name, node, service } = listed;
-    rows.set(id, { name, node, service, endpoints: [], ...rows.get(id), listed });
+    rows.set(id, { name, service, endpoints: [], ...rows.get(id), node, listed });
   }
   return [...rows.values()].toSorted((a, b) => a.name.localeCompare(b.name));
 }
