@@ -32,7 +32,7 @@ const PORT = 53;
  */
 const HANDOVER_MS = 5000;
 
-export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'nameMap' | 'files' | 'endpoints'> {
+export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'nameMap' | 'files'> {
   dnsRules: DnsRules;
   blockedNames: BlockedNames;
   seen: SeenQueries;
@@ -94,14 +94,6 @@ export class ServedContainer {
     return this.servers?.length === 0 && !this.#client.owner.noWorld;
   }
 
-  /** Whether Docker could forward a query for a blocked domain from the host, or through another driver's interface. */
-  get #couldBypassLists(): boolean {
-    const { blockedNames, endpoints, files } = this.#parts;
-    if (!blockedNames.isActive) return false;
-    if (this.servers === undefined) return !files.dnsServers.hasNone(this.#client.owner.containerId);
-    return this.servers.length > 0 || endpoints.isMixed(this.#client.address);
-  }
-
   /** Applies a change of the client or of `servers`. The sockets stay open, so no query is lost. Throws KernelError. */
   update(client: Client): void {
     const { servers } = this;
@@ -110,7 +102,8 @@ export class ServedContainer {
     // Docker would forward such queries from the host, past the rules, so none of them may reach its server.
     const couldBypassRules = servers === undefined ? client.isWaiting : client.hasRules && servers.length > 0;
     if (couldBypassRules) this.#attach('all');
-    else if (this.#couldBypassLists) this.#attach('lists');
+    // Any container can join a bridge while the agent is stopped, and Docker would forward blocked names through it.
+    else if (this.#parts.blockedNames.isActive) this.#attach('lists');
     else this.#attach(share === 'tcp' ? 'tcp' : 'none');
     if (client.isWaiting) this.#waitedAt = monotonicClock.now();
     if (share !== this.#takenQueries) this.#take(share);
