@@ -63,7 +63,7 @@ export const FEATURES: readonly Feature[] = [
       'another peer on the other host': fails('web', 'http://{db}/'),
     },
   },
-  PROTECTION,
+  ...PROTECTION,
   {
     name: 'encryption',
     prepare: ({ hosts }) => hosts[0].weir('cluster', 'encryption', 'on'),

@@ -5,6 +5,7 @@ import { callApi } from '../api.ts';
 import { decide, openEntries } from '../protect-lab.ts';
 import { passes } from './attempts.ts';
 import { fails } from './denies.ts';
+import { NOTIFICATIONS } from './notifications.ts';
 import type { Feature } from './site.ts';
 
 const ENTRY = 'denied guard vault 80/tcp';
@@ -19,7 +20,7 @@ function enforced(name: string, direction: string): object {
   };
 }
 
-export const PROTECTION: Feature = {
+const ENFORCED: Feature = {
   name: 'protection',
   containers: { guard: { host: 0 }, vault: { host: 1 } },
   rules: ['guard', 'vault'].flatMap((name) => [enforced(name, 'ingress'), enforced(name, 'egress')]),
@@ -41,3 +42,6 @@ export const PROTECTION: Feature = {
     'another client': fails('near', 'http://{vault}/'),
   },
 };
+
+/** The webhooks report the denials between these containers. */
+export const PROTECTION: readonly Feature[] = [ENFORCED, NOTIFICATIONS];

@@ -37,6 +37,7 @@ export const OTHER = '192.168.80.51';
 export const FLOATING = '192.168.80.240';
 export const METRICS = '127.0.0.1:9962';
 export const NAMES = ['api.example', 'docs.example', 'other.example'];
+export const WEBHOOKS = '/etc/weir/webhooks';
 const UPSTREAM = '/etc/weir/upstream.crt';
 
 export function addressOfName(name: string): string {
@@ -50,15 +51,16 @@ export class Site implements AsyncDisposable {
   readonly drops: Drop[] = [];
   /** The hosts between `killAgent` and `startAgent`. */
   readonly withoutAgent = new Set<LabHost>();
+  /** The servers in the test's process, which close with the site. */
+  readonly servers = new DisposableStack();
   readonly #cluster: ClusterLab;
-  readonly #servers = new DisposableStack();
   #outside: { world: LabNamespace; https: HttpsServer } | undefined;
 
   private constructor(cluster: ClusterLab, features: readonly Feature[]) {
     this.#cluster = cluster;
     this.features = features;
     const containers = features.flatMap((feature) => Object.entries(feature.containers ?? {}));
-    this.workload = this.#servers.use(new Workload(cluster.hosts, new Map(containers)));
+    this.workload = this.servers.use(new Workload(cluster.hosts, new Map(containers)));
   }
 
   /** Starts the hosts with dockerd. Call `install` next. */
@@ -111,7 +113,7 @@ export class Site implements AsyncDisposable {
 
   startAgent(host: LabHost): Promise<void> {
     this.withoutAgent.delete(host);
-    const flags = ['--upstream-ca', UPSTREAM, '--metrics-listen', METRICS];
+    const flags = ['--upstream-ca', UPSTREAM, '--metrics-listen', METRICS, '--notify-file', WEBHOOKS];
     return this.#cluster.startAgent(this.#cluster.hosts.indexOf(host), flags);
   }
 
@@ -131,7 +133,7 @@ export class Site implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#servers.dispose();
+    this.servers.dispose();
     await this.#cluster[Symbol.asyncDispose]();
   }
 
@@ -141,8 +143,8 @@ export class Site implements AsyncDisposable {
     const world = await this.#cluster.segment.neighbour(name, `${WORLD}/24`, `${OTHER}/24`);
     const authority = await makeCertificate(world.folder, ['authority']);
     const certificate = await makeCertificate(world.folder, NAMES, authority);
-    this.#outside = { world, https: this.#servers.use(new HttpsServer(world, 443, certificate)) };
-    this.#servers.use(serveNames(world, WORLD, (each) => [addressOfName(each)]));
+    this.#outside = { world, https: this.servers.use(new HttpsServer(world, 443, certificate)) };
+    this.servers.use(serveNames(world, WORLD, (each) => [addressOfName(each)]));
     this.workload.serve(world);
     return authority.cert;
   }
