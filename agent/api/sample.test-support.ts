@@ -12,8 +12,7 @@ import {
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import type { Entry, Store } from '../../base/kvstore/index.ts';
 import { Questions, storeRoutes } from '../../cluster/index.ts';
-import { blockRoutes } from '../../features/block/feature.ts';
-import type { BlockLists } from '../../features/block/index.ts';
+import { type BlockLists, blockRoutes } from '../../features/block/index.ts';
 import { kubernetesRoutes } from '../../features/kubernetes/feature.ts';
 import { allowRoutes } from '../../features/sandbox/feature.ts';
 import { secretRoutes } from '../../features/secrets/index.ts';

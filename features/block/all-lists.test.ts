@@ -97,7 +97,20 @@ test('a refused change leaves domains and addresses as they are', async (context
     await assert.rejects(all.import('b', file('b.test'), options), INVALID);
     await assert.rejects(all.import('a', file('20.0.0.1'), options), INVALID);
   }
+  await assert.rejects(all.add('a', ['20.0.0.1'], { set: true }), INVALID);
   assert.deepEqual(all.lists(), before);
+});
+
+test("Pi-hole's regex.list is refused with the line and the right form", async (context) => {
+  const { all } = await open(context);
+  for (const line of ['^ad[sx]?[0-9]*[_.-]', '(\\.|^)ads\\.test$', '[a-z]+\\.test;querytype=A', '.*ads']) {
+    await assert.rejects(all.import('a', file(`# x\n${line}`)), {
+      message: 'f, line 2: weir cannot block by regular expressions',
+      hint: /\*\.ads\.example/,
+    });
+    assert.match((await all.import('a', file(`a.test\n${line}`))).warnings.join(), /regular expressions/);
+  }
+  assert.equal((await all.import('a', file('(name):20.0.0.0-20.0.0.255'))).entries, 1);
 });
 
 test('a domain expires at the later of its times', async (context) => {

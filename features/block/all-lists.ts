@@ -4,7 +4,13 @@
  * the results. It changes the addresses after all checks of the domains, so that a refusal changes neither.
  */
 import type { api } from '../../base/core/index.ts';
-import { type BlockLists, type ChangeOptions, requireName, shortened } from './block-lists.ts';
+import {
+  type BlockLists,
+  type ChangeOptions,
+  requireName,
+  requireReadable,
+  shortened,
+} from './block-lists.ts';
 import type { DomainLists } from './domains/domain-lists.ts';
 import { DomainReader } from './domains/domain-reader.ts';
 import { DomainCollector, DomainSet, NEVER } from './domains/domain-set.ts';
@@ -65,9 +71,11 @@ export class AllLists {
   async add(list: string, texts: readonly string[], options: ChangeOptions = {}): Promise<api.BlockChange> {
     const { addresses, domains } = splitEntries(texts);
     const addAddresses = (): Promise<api.BlockChange> => this.#addresses.add(list, addresses, options);
+    // A scope belongs to the whole list, whereas a rollback restores only the addresses.
+    if (this.#domains.get(list).size > 0) requireDomainOptions({ ...options, rollbackSeconds: undefined });
     if (domains.length === 0) return this.#withDomainCount(await addAddresses());
     requireDomainOptions(options);
-    this.#requireReadable(list);
+    requireReadable(list, this.#domains.unreadable);
     const { scope = {} } = this.#addresses.store.lists().get(list) ?? {};
     if (!dropsAll(scope))
       throw invalidList(
@@ -105,7 +113,7 @@ export class AllLists {
     const deleteAddresses = (): Promise<api.BlockChange> => this.#addresses.delete(list, addresses, options);
     if (domains.length === 0) return this.#withDomainCount(await deleteAddresses());
     requireDomainOptions(options);
-    this.#requireReadable(list);
+    requireReadable(list, this.#domains.unreadable);
     const change = await this.#edit(list, deleting(domains), addresses.length > 0 && deleteAddresses);
     const remaining = domains.flatMap(({ name, flags }) => {
       const other = flags & EXCEPTION ? undefined : this.#domains.blocker(name);
@@ -145,6 +153,10 @@ export class AllLists {
         ...shortened(sources.flatMap(({ name, domains }) => domains.warnings(name))),
       ],
     };
+  }
+
+  has(list: string): boolean {
+    return this.#addresses.store.lists().has(list) || this.#domains.lists().has(list);
   }
 
   lists(): api.BlockList[] {
@@ -216,11 +228,5 @@ export class AllLists {
 
   #withDomainCount(change: api.BlockChange): api.BlockChange {
     return { ...change, entries: change.entries + this.#domains.get(change.list).size };
-  }
-
-  #requireReadable(list: string): void {
-    const reason = this.#domains.unreadable.get(list);
-    if (reason !== undefined)
-      throw invalidList(reason, `import it again, or run weir block delete --all --list ${list}`);
   }
 }

@@ -73,7 +73,7 @@ export class BlockLists {
 
   /** Adds entries to a list. If an entry exists already, it keeps the later of the two expiry times. */
   async add(list: string, texts: readonly string[], options: ChangeOptions = {}): Promise<api.BlockChange> {
-    this.#requireReadable(list);
+    requireReadable(list, this.#options.stored.unreadable);
     const [prefixes, asked] = [texts.flatMap(parseEntry), parseScope(options)];
     const added = Entries.of(prefixes, untilAfter(options.seconds));
     return this.#change(list, options, async (former, exemptions) => {
@@ -97,7 +97,7 @@ export class BlockLists {
         next: { ...NO_LIST, scope },
         warnings: [],
       }));
-    this.#requireReadable(list);
+    requireReadable(list, this.#options.stored.unreadable);
     const prefixes = texts.flatMap(parseEntry);
     const change = await this.#change(list, deletion, async ({ entries, scope }) => ({
       next: { entries: await withoutInTurns(entries, Entries.of(prefixes)), scope },
@@ -297,12 +297,6 @@ export class BlockLists {
     });
   }
 
-  #requireReadable(list: string): void {
-    const reason = this.#options.stored.unreadable.get(list);
-    if (reason !== undefined)
-      throw invalidList(reason, `import it again, or run weir block delete --all --list ${list}`);
-  }
-
   /** Throws if a change would cut a connection of an SSH session. Ignores connections that are blocked already. */
   #requireSshKept(change: Pick<Blocking, 'exemptions'> & Partial<Blocking>): void {
     const after = { lists: this.store.lists(), ...change };
@@ -354,6 +348,13 @@ function requireSameKind(list: string, former: List, next: List): void {
   const [kind, option] =
     former.scope.set === true ? ['a set', 'add --set'] : ['a block list', 'choose another name'];
   throw invalidList(`${list} is ${kind}`, `${option}, or run weir block delete --all --list ${list} first`);
+}
+
+/** Throws if the file of a list cannot be read, because an edit would then overwrite its entries. */
+export function requireReadable(list: string, unreadable: ReadonlyMap<string, string>): void {
+  const reason = unreadable.get(list);
+  if (reason !== undefined)
+    throw invalidList(reason, `import it again, or run weir block delete --all --list ${list}`);
 }
 
 export function requireName(list: string): void {

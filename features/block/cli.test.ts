@@ -7,7 +7,7 @@ import { type Ran, withCommands } from '../../base/command/fake-agent.test-suppo
 import { describeError, listenOnSocket } from '../../base/core/index.ts';
 import { callWith } from './call.test-support.ts';
 import { addBlock } from './cli.ts';
-import { blockRoutes } from './feature.ts';
+import { blockRoutes } from './routes.ts';
 import { type Host, scratchFolder, startHost } from './host.test-support.ts';
 
 const { fakeAgent, runWeir } = withCommands(addBlock);

@@ -191,7 +191,7 @@ async function change<Id extends 'importBlockList' | 'editBlockList' | 'deleteBl
   reportOtherHosts(context.io, result);
 }
 
-/** Says which hosts of a cluster have the change. Throws if one was asked, and has not confirmed it. */
+/** Prints the hosts of a cluster that have the change. Throws if one was asked, and has not confirmed it. */
 function reportOtherHosts(io: Io, { otherHosts = [] }: api.BlockChange): void {
   const hosts = (wanted: api.BlockHostChange['state']): api.BlockHostChange[] =>
     otherHosts.filter(({ state }) => state === wanted);
@@ -203,7 +203,7 @@ function reportOtherHosts(io: Io, { otherHosts = [] }: api.BlockChange): void {
   const failed = hosts('unconfirmed').map(({ node, messages }) => `${node} (${messages.join('; ')})`);
   if (failed.length > 0)
     throw new CommandError(printable(`changed on this host, but not confirmed by ${failed.join(', ')}`), {
-      hint: 'repeat the command when the cause is gone',
+      hint: 'a host that is down catches up by itself; after a refusal, repeat or undo the command',
     });
 }
 
@@ -281,7 +281,7 @@ function addChanges(group: Command, context: Context): void {
     .requiredOption('--list <name>', 'the list')
     .option('--for <time>', 'unblock them after this time, such as 2d', forSeconds(3_650))
     .option('--public-only', 'leave out private and reserved ranges')
-    .option('--set', 'block nobody: weir firewall set can name the list as @NAME')
+    .option('--set', 'block no address: weir firewall set can name the list as @NAME')
     .option('--allow-empty', 'accept a file without entries')
     .option('--force', FORCE)
     .action(async (path: string, more: string[], options: Options, command: Command) => {

@@ -2,9 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api, AuditChange } from '../../base/core/index.ts';
 import { callWith } from './call.test-support.ts';
-import { blockRoutes } from './feature.ts';
 import { startHost } from './host.test-support.ts';
-import { OtherHosts } from './other-hosts.ts';
+import { blockRoutes } from './routes.ts';
 import { blockSettings } from './settings.ts';
 
 const [A, B] = ['20.0.0.1', '20.0.0.2'];
@@ -61,17 +60,4 @@ test("CrowdSec's URL has nothing but a server and a path, and needs a key", () =
   check('http://api.example', '/key');
   assert.throws(() => check('http://api.example'), /need each other/);
   assert.throws(() => check(undefined, '/key'), /need each other/);
-});
-
-test('a change for all hosts names a dead one, and is refused with a rollback', async (context) => {
-  const questions = { others: ['b'], ask: () => Promise.reject(new Error('down')), handle: () => {} };
-  const routes = blockRoutes(
-    (await startHost(context)).lists,
-    new OtherHosts(questions, () => assert.fail()),
-  );
-  const add = async (query: object): Promise<unknown> =>
-    (await routes.editBlockList!({ ...callWith([]), id: 'a', query, body: () => ({ add: [A] }) })).otherHosts;
-  assert.deepEqual(await add({}), [{ node: 'b', state: 'unchanged', messages: [] }]);
-  assert.deepEqual(await add({ allHosts: true }), [{ node: 'b', state: 'unconfirmed', messages: ['down'] }]);
-  await assert.rejects(add({ allHosts: true, rollbackSeconds: 60 }), /--rollback does not work/);
 });

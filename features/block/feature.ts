@@ -3,13 +3,11 @@
  * source addresses whose packets the host drops. If the setting `crowdsec-url` is given, this file also starts the task
  * that copies CrowdSec's bans into a list (crowdsec/bouncer.ts).
  */
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
-  type api,
   backgroundTasks,
-  badRequest,
   BEHIND_STUB,
-  type Call,
   gauge,
   isLoopbackServer,
   type Metric,
@@ -17,9 +15,9 @@ import {
   readBuild,
   readHostFile,
   RESOLV_CONF,
-  type Routes,
   type Subsystem,
   type Task,
+  type TaskOptions,
 } from '../../base/core/index.ts';
 import {
   auditLogSubsystem,
@@ -29,28 +27,32 @@ import {
   storeSubsystem,
 } from '../../base/feature/index.ts';
 import { hasFeature } from '../../base/kernel/index.ts';
-import { questionsSubsystem } from '../../cluster/feature.ts';
+import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
 import { clusterSettings } from '../../cluster/settings.ts';
-import { datapathSubsystem, extensionsSubsystem } from '../../network/feature.ts';
+import { datapathSubsystem, endpointsSubsystem, extensionsSubsystem } from '../../network/feature.ts';
 import type { NetworkConfig } from '../../network/settings.ts';
 import { multiHostSubsystem } from '../multi-host/feature.ts';
 import { dnsSubsystem } from '../names/feature.ts';
 import { AllLists } from './all-lists.ts';
 import { BlockLists } from './block-lists.ts';
+import { ChangeLog } from './change-log.ts';
 import { Bouncer } from './crowdsec/bouncer.ts';
 import { DomainLists } from './domains/domain-lists.ts';
 import { Dropper } from './dropper/dropper.ts';
 import type { Needed } from './exemptions.ts';
-import { applyChange, type ListChange } from './list-change.ts';
+import { applyChange } from './list-change.ts';
 import { BLOCK_FOLDER } from './list-files.ts';
 import type { ListStore } from './list-store.ts';
 import { liftLists } from './load-at-boot.ts';
 import { OtherHosts } from './other-hosts.ts';
-import { invalidList } from './parse/entry.ts';
+import { blockRoutes } from './routes.ts';
 import { blockSettings } from './settings.ts';
+import { SharedChanges } from './shared-changes.ts';
+import { withWarnings } from './status.ts';
 import { StoredLists } from './stored-lists.ts';
 
 const POLL_MS = 2_000;
+const CATCH_UP_MS = 5_000;
 
 /**
  * Reads the stored lists. It is a separate subsystem, because the host firewall starts before block lists are enforced,
@@ -100,7 +102,9 @@ const NEEDS = [
   domainsSubsystem,
   blockSettings,
   clusterSettings,
+  clusterSubsystem,
   questionsSubsystem,
+  endpointsSubsystem,
   auditLogSubsystem,
   storedListsSubsystem,
   extensionsSubsystem,
@@ -126,9 +130,7 @@ export const blockSubsystem = defineSubsystem({
     });
     const { store } = blockLists;
     const all = new AllLists(blockLists, inputs.domains);
-    const others = new OtherHosts(inputs.questions, (change, body) =>
-      applyChange(all, change, body, (line) => inputs.auditLog.write({ origin: 'cluster' }, line)),
-    );
+    const { others, tasks: sharing } = openSharing(inputs, all);
     for (const event of [datapath.hosts.onChange, datapath.balancer.onPublished])
       event.add(() => store.noteChange());
     offerRollback(inputs, store);
@@ -141,8 +143,8 @@ export const blockSubsystem = defineSubsystem({
     const tasks = backgroundTasks(
       supervisor,
       bouncer === undefined
-        ? []
-        : [{ name: 'follow CrowdSec', everyMs: POLL_MS, run: (signal) => bouncer.poll(signal) }],
+        ? sharing
+        : [...sharing, { name: 'follow CrowdSec', everyMs: POLL_MS, run: (signal) => bouncer.poll(signal) }],
     );
     return {
       blockLists,
@@ -150,7 +152,10 @@ export const blockSubsystem = defineSubsystem({
       routes: blockRoutes(all, others),
       metrics: () => blockMetrics(all, stored),
       comparisons: store.comparisons(),
-      status: { block: () => all.status(), crowdsec: () => bouncer?.status() },
+      status: {
+        block: () => withWarnings(all.status(), [...(others?.warnings() ?? []), ...bypassWarnings(inputs)]),
+        crowdsec: () => bouncer?.status(),
+      },
       restore: () => blockLists.restore({ hasCrowdsec: bouncer !== undefined }),
       serve: tasks.serve,
       close: async () => {
@@ -160,6 +165,43 @@ export const blockSubsystem = defineSubsystem({
     };
   },
 });
+
+/** Sets up `--all-hosts`. A host that has left its cluster forgets the changes, so that it takes none into another. */
+function openSharing(inputs: Inputs, all: AllLists): { others?: OtherHosts; tasks: TaskOptions[] } {
+  const folder = join(inputs.storedLists.folder, 'all-hosts');
+  if (inputs.cluster === undefined) {
+    if (existsSync(folder)) rmSync(folder, { recursive: true });
+    return { tasks: [] };
+  }
+  const shared = new SharedChanges(new ChangeLog(folder), {
+    has: (list) => all.has(list),
+    apply: (change, body) =>
+      applyChange(all, change, body, (line) => inputs.auditLog.write({ origin: 'cluster' }, line)),
+  });
+  const others = new OtherHosts(inputs.questions, shared);
+  const run = (): Promise<void> => {
+    void others.catchUp();
+    return shared.log.save();
+  };
+  return {
+    others,
+    tasks: [{ name: 'share changes of block lists', everyMs: CATCH_UP_MS, maxRetryMs: CATCH_UP_MS, run }],
+  };
+}
+
+/** Returns a warning if containers can reach a DNS server through an interface at which weir checks no query. */
+function bypassWarnings({ domains, endpoints }: Inputs): string[] {
+  if (domains.lists().size === 0) return [];
+  const isMixed = (id: string): boolean =>
+    endpoints.ofContainer(id).some(({ ipv4, ipv6 }) => endpoints.isMixed(ipv4 || ipv6));
+  const names = [
+    ...new Set(endpoints.containers().flatMap(({ id, name }) => (isMixed(id) ? name : []))),
+  ].toSorted();
+  if (names.length === 0) return [];
+  return [
+    `direct queries for blocked domains pass on networks of other drivers: disconnect ${names.join(', ')} from them`,
+  ];
+}
 
 function blockMetrics(lists: AllLists, stored: StoredLists): Metric[] {
   return [
@@ -224,73 +266,6 @@ function openDropper({ config, datapath }: Inputs): Dropper {
       ...datapath.balancer.nodePorts(),
     ],
   });
-}
-
-type ChangeCall = Pick<Call<'importBlockList'>, 'id' | 'query' | 'audit' | 'request'>;
-
-/** Returns the API routes. The audit log gets only the changes of `weir block`: CrowdSec records its own decisions. */
-export function blockRoutes(
-  lists: Pick<
-    BlockLists,
-    | 'add'
-    | 'delete'
-    | 'import'
-    | 'lists'
-    | 'entries'
-    | 'check'
-    | 'exempt'
-    | 'exemptions'
-    | 'exemptionWarnings'
-  >,
-  others?: OtherHosts,
-): Routes {
-  const change = async (
-    call: ChangeCall,
-    what: Pick<ListChange, 'how' | 'entries'>,
-  ): Promise<api.BlockChange> => {
-    const { id: list, query, audit } = call;
-    if (query.allHosts === true && query.rollbackSeconds !== undefined)
-      throw invalidList('--rollback does not work with --all-hosts', 'try the change on one host first');
-    const [wanted, copy]: [ListChange, Buffer[]] = [{ ...what, list, query }, []];
-    const result = await applyChange(lists, wanted, readBody(call, copy), audit);
-    return others?.exist ? { ...result, otherHosts: await others.repeat(wanted, copy) } : result;
-  };
-  return {
-    listBlockLists: () => lists.lists(),
-    getBlockList: ({ id }) => lists.entries(id),
-    checkBlock: ({ query }) => lists.check(query.address),
-    deleteBlockList: (call) => change(call, { how: 'delete' }),
-    editBlockList: (call) => {
-      const [how, entries] = readEdit(call.body());
-      return change(call, { how, entries });
-    },
-    importBlockList: (call) => change(call, { how: 'import' }),
-    listBlockExemptionWarnings: () => [
-      ...lists.exemptionWarnings(),
-      ...(others?.exist ? ['exemptions apply only to this host: repeat the command on the others'] : []),
-    ],
-    listBlockExemptions: () => lists.exemptions(),
-    editBlockExemptions: async ({ body, query, audit }) => {
-      const [how, entries] = readEdit(body());
-      const all = await lists.exempt(how, entries, query);
-      audit({ event: 'block.exempt', [how]: entries, force: query.force });
-      return all;
-    },
-  };
-}
-
-function readEdit({ add, delete: gone }: api.BlockEdit): ['add' | 'delete', string[]] {
-  if (add && !gone) return ['add', add];
-  if (gone && !add) return ['delete', gone];
-  throw badRequest('$ must have either add or delete');
-}
-
-/** Yields the body of a request, and adds it to `copy` if other hosts need it. */
-async function* readBody({ request, query }: ChangeCall, copy: Buffer[]): AsyncGenerator<Buffer> {
-  for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
-    if (query.allHosts === true) copy.push(Buffer.from(chunk));
-    yield chunk;
-  }
 }
 
 export const blockFeature: Feature<NetworkConfig> = {

@@ -3,6 +3,8 @@ import type { api, Call } from '../../base/core/index.ts';
 import type { BlockLists } from './block-lists.ts';
 import { splitFiles } from './parse/split-files.ts';
 
+const SHOWN = 200;
+
 export interface ListChange {
   how: 'add' | 'delete' | 'import';
   list: string;
@@ -12,6 +14,12 @@ export interface ListChange {
 }
 
 type Lists = Pick<BlockLists, ListChange['how']>;
+
+/** Returns the command of a change, without its further options. */
+export function commandText({ how, list, entries, query }: ListChange): string {
+  const subject = how === 'import' ? (query.name ?? '-') : (entries?.join(' ') ?? '--all');
+  return `weir block ${how} ${subject.length > SHOWN ? `${subject.slice(0, SHOWN)}…` : subject} --list ${list}`;
+}
 
 /** Makes a change, and writes it to the audit log if it succeeds. Only an import reads `body`. */
 export async function applyChange(

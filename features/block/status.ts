@@ -16,6 +16,7 @@ import { EXEMPT, type StoredLists, unsavedWarning } from './stored-lists.ts';
 
 /** The status warns when the lists have reached this fraction of a limit. */
 const NEARLY_FULL = 0.9;
+const SHOWN_WARNINGS = 3;
 /** The shortest prefix length that a single organization is likely to own, by family. */
 const WIDEST_NETWORK = { 4: 8, 6: 16 } as const;
 
@@ -64,6 +65,20 @@ export function withDomainStatus(
     ...status,
     state: failures.length > 0 ? 'failure' : (status?.state ?? 'ok'),
     message: [...failures, status?.message, sum > 0 && sizes].filter(Boolean).join('; '),
+  };
+}
+
+/** Adds warnings to a status. Many hosts can have the same problem, so only the first few are shown. */
+export function withWarnings(
+  status: api.Component | undefined,
+  warnings: readonly string[],
+): api.Component | undefined {
+  if (warnings.length === 0) return status;
+  const rest = warnings.length > SHOWN_WARNINGS && `and ${warnings.length - SHOWN_WARNINGS} more`;
+  return {
+    ...status,
+    state: status?.state === 'failure' ? 'failure' : 'warning',
+    message: [status?.message, ...warnings.slice(0, SHOWN_WARNINGS), rest].filter(Boolean).join('; '),
   };
 }
 

@@ -25,11 +25,9 @@ function hasFailed({ webhooks, problems }: api.NotifyTest): boolean {
 }
 
 export function addNotify(program: Command, context: Context): void {
-  const group = program
-    .command('notify')
-    .description('test the webhooks that are told of denials and of the status');
+  const group = program.command('notify').description('test the webhooks for notifications');
   withOutput(group.command('test'))
-    .description('have each host send a test message to the webhooks of its setting notify-file')
+    .description('send a test message from each host to the webhooks in its notify-file')
     .option('--local', 'only this host')
     .action(async (options: OutputOptions & { local?: true }, command: Command) => {
       const hosts = await context

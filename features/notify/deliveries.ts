@@ -1,5 +1,5 @@
 /**
- * Brings the queue's notifications to the webhooks. Each webhook has its own pace, so one that is down or slow delays no
+ * Sends the queue's notifications to the webhooks. Each webhook has its own pace, so one that is down or slow delays no
  * other. The file of webhooks is read whenever it is needed, so a change takes no restart.
  */
 import type { api, Clock, Log } from '../../base/core/index.ts';

@@ -1,6 +1,6 @@
 /**
- * Tells webhooks of new entries of `weir review`, and of a status that is not Ok. Each host sends what it has seen itself,
- * so it can also report that it has lost its cluster. Without the setting `notify-file`, nothing runs.
+ * Notifies webhooks of new entries of `weir review`, and of a status that is not Ok. Each host sends its own messages, so
+ * it can also report that it has lost its cluster. Without the setting `notify-file`, nothing runs.
  */
 import { join } from 'node:path';
 import {

@@ -41,7 +41,7 @@ export class Queue {
     return this.#state.settled === this.#state.last;
   }
 
-  /** What has been said about the status. It is saved with the queue, so that a restart does not repeat it. */
+  /** The states that were reported. They are saved with the queue, so that a restart does not repeat them. */
   get reported(): ReportedStates {
     return this.#state.reported;
   }
@@ -105,7 +105,7 @@ export class Queue {
   }
 }
 
-/** Checks what the file had. Throws if a list or table is missing. */
+/** Checks the content of the file. Throws if a list or table is missing. */
 function isIntact({ last, settled, positions, waiting, reported }: State): boolean {
   const numbers = [last, settled, ...Object.values(positions), ...waiting.map(({ number }) => number)];
   const texts = [...Object.values(reported), ...waiting.flatMap(({ id, text, time }) => [id, text, time])];

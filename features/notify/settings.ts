@@ -23,7 +23,7 @@ const filePath: Reader<string> = (text) => {
 const NOTIFY = {
   notifyFile: setting(
     '<file>',
-    'file with the webhooks that are told of new destinations, denials and a status that is not Ok',
+    'file with the webhooks for notifications about new destinations, denials and a status that is not Ok',
     '',
     optional(filePath),
   ),

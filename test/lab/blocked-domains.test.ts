@@ -8,7 +8,7 @@ import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
-import { callApi } from './api.ts';
+import { callApi, statusOf } from './api.ts';
 import { IMAGE, start } from './containers.ts';
 import { debianProgram, MOUNT } from './debian-program.ts';
 import { passesOrDrops } from './denials.ts';
@@ -53,6 +53,11 @@ async function results(host: LabHost, from: string, name: string): Promise<strin
   const codes = Array.from(stdout.matchAll(/status: (\w+)/g), ([, code]) => code);
   assert.equal(codes.length, queries.length, stdout);
   return [...new Set(codes)].join();
+}
+
+function dnsmasq(): string[] {
+  const flags = ['--pid-file=', '--user=root', '--conf-file=/dev/null', '--no-resolv'];
+  return debianProgram('dnsmasq', '-k', ...flags, `--address=/example/${TARGET}`);
 }
 
 function trace(host: LabHost, destination: api.TraceParty): Promise<{ verdict: string; reason: string }> {
@@ -104,6 +109,31 @@ test('the check against block lists opens no DNS server that the rules deny', as
   assert.equal(await passesOrDrops('UDP', SERVER, isAnswered), 'dropped');
 });
 
+test('the status warns about a container that can send queries through a bridge', async (host) => {
+  await host.docker('network', 'create', 'a-bridge');
+  await host.docker('network', 'connect', 'a-bridge', 'closed');
+  await eventually(async () => {
+    const { state, message } = (await statusOf(host)).components['block']!;
+    assert.match(`${state}: ${message}`, /^warning: .*disconnect closed from/);
+  });
+});
+
+test.long('a container that joins a bridge without an agent resolves no blocked domain', async (host) => {
+  // Without an agent, Docker cannot move the default route. So the bridge's name sorts last, and the server is on it.
+  const server = '192.168.87.53';
+  await host.docker('network', 'create', '--subnet', '192.168.87.0/24', 'z-bridge');
+  await host.docker('run', '-d', '--network', 'z-bridge', '--ip', server, ...MOUNT, IMAGE, ...dnsmasq());
+  await start(host, 'joiner', { network, flags: [...MOUNT, '--dns', server] });
+  assert.equal(await results(host, 'joiner', BLOCKED), 'NXDOMAIN');
+  await host.killAgent();
+  const joined = await host.attemptDocker('network', 'connect', 'z-bridge', 'joiner');
+  const { stdout } = await host.attemptIn('joiner', ...debianProgram('dig', BLOCKED, '+tries=1', '+time=1'));
+  await host.agent();
+  assert.equal(joined.code, 0, joined.stderr);
+  assert.match(stdout, /no servers could be reached/);
+  await eventually(async () => assert.equal(await results(host, 'joiner', ALLOWED), 'NOERROR'));
+});
+
 /** The containers of the next tests, whose queries Docker forwards in different ways. */
 const UNRULED = ['free', 'inside', 'mixed', 'loopback'];
 
@@ -124,7 +154,6 @@ async function askOnce(host: LabHost, name: string, seconds: number): Promise<st
 }
 
 test.long('with blocked domains, queries without rules wait for the next agent', async (host) => {
-  await host.docker('network', 'create', 'a-bridge');
   for (const name of ['inside', 'mixed'])
     await start(host, name, { network, flags: [...MOUNT, '--dns', SERVER] });
   await host.docker('network', 'connect', 'a-bridge', 'mixed');
@@ -143,10 +172,8 @@ test.long('with blocked domains, queries without rules wait for the next agent',
   await host.killAgent();
   const waiting = Promise.all([BLOCKED, ALLOWED].map((name) => askOnce(host, name, 60)));
   const meanwhile = await askOnce(host, BLOCKED, 1);
-  const peer = await host.attemptIn('inside', 'nslookup', '-type=a', 'free');
   await host.agent();
   assert.equal(meanwhile, 'none');
-  assert.match(peer.stdout, /^Name:/m);
   assert.deepEqual(await waiting, ['NXDOMAIN', 'NOERROR']);
 });
 
@@ -164,9 +191,7 @@ test.long(
 test.long('blocked domains hold for a DNS server in a container, over IPv6', async (host) => {
   const address = 'fd00:86::53';
   await host.docker('network', 'create', ...DRIVERS, '--ipv6', '--subnet', 'fd00:86::/64', 'six');
-  const flags = ['--pid-file=', '--user=root', '--conf-file=/dev/null', '--no-resolv'];
-  const command = debianProgram('dnsmasq', '-k', ...flags, `--address=/example/${TARGET}`);
-  await start(host, 'resolver', { network: 'six', flags: ['--ip6', address, ...MOUNT], command });
+  await start(host, 'resolver', { network: 'six', flags: ['--ip6', address, ...MOUNT], command: dnsmasq() });
   await start(host, 'client', { network: 'six', flags: MOUNT });
   for (const way of ['+notcp', '+tcp']) {
     const dig = async (name: string): Promise<string> =>

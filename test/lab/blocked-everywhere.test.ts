@@ -3,8 +3,9 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { isLong } from '../support/long.ts';
-import { callApi } from './api.ts';
+import { callApi, statusOf } from './api.ts';
 import { scene, sharedCluster } from './scene.ts';
 
 const DOMAINS = isLong ? 1_000_000 : 10_000;
@@ -24,4 +25,17 @@ test('import, add and delete reach the other host only with --all-hosts', async 
   assert.equal(await entriesAfter('delete', 'a.example', '--all-hosts'), 1);
   assert.equal(await entriesAfter('import', ...files, '--all-hosts'), DOMAINS + 1);
   assert.equal(await entriesAfter('delete', '--all', '--all-hosts'), undefined);
+});
+
+test.long('a host whose agent was stopped catches up, and the status warns until then', async (host) => {
+  const other = sharedCluster().hosts[1]!;
+  const state = async (): Promise<string | undefined> => (await statusOf(host)).components['block']?.state;
+  await other.killAgent();
+  const { code } = await host.attemptWeir('block', 'add', '203.0.113.8', '--list', 'late', '--all-hosts');
+  const meanwhile = await state();
+  await sharedCluster().startAgent(1);
+  assert.deepEqual([code, meanwhile], [1, 'warning']);
+  await eventually(async () => assert.equal(await state(), 'ok'));
+  assert.ok((await callApi<api.BlockCheck>(other, '/v1/block/check?address=203.0.113.8')).blocked);
+  await host.weir('block', 'delete', '--all', '--list', 'late', '--all-hosts');
 });

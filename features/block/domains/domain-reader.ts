@@ -13,6 +13,8 @@ const COMMENT = /^(?:[#;]|\/\/|$)/;
 const ADBLOCK_COMMENT = /^(?:!|\[adblock)/i;
 /** Matches the start of a rule that no list of addresses has. */
 const RULE_START = /^(?:\|\|?[\w*]|@@|\/.+\/$|localhost$)/;
+/** Matches a line of Pi-hole's regex.list. A line with quotes or an address is left to the parser of addresses. */
+const BARE_REGEX = /^(?!.*(?:"|\d\.\d|::))(?:[(^]|\.[*+]|\S*\\\.|\S*\$$)/;
 /** Matches the addresses with which a hosts file blocks a name. */
 const SINK = /^(?:0\.0\.0\.0|127\.0\.[01]\.1|::[01]?|0)\s+/;
 /** Matches the names that every hosts file has for the machine itself. */
@@ -24,7 +26,7 @@ function skipReason(text: string): string {
   if (isIP(first.replaceAll(/[|^]|\/\d+$/g, '')) !== 0)
     return second === undefined ? 'addresses, which need a file of their own' : 'names with a real address';
   if (/#[@?$%]*#/.test(text)) return 'rules for parts of a page';
-  if (/^(?:@@)?\/.*\/$/.test(text)) return 'regular expressions';
+  if (/^(?:@@)?\/.*\/$/.test(text) || BARE_REGEX.test(text)) return 'regular expressions';
   if (text.includes('$')) return 'rules with modifiers';
   return /[*/|^]/.test(text) ? 'patterns and URLs' : 'not a domain';
 }
@@ -86,11 +88,18 @@ export class DomainReader {
         'a line of a hosts file follows addresses',
         'put addresses and domains into separate files',
       );
-    return (this.#hasDomains ??=
+    if (this.#hasDomains === false) return false;
+    this.#hasDomains =
       name !== undefined ||
       ADBLOCK_COMMENT.test(line) ||
       RULE_START.test(line) ||
-      tryDomainEntry(withoutComment(line)) !== undefined);
+      tryDomainEntry(withoutComment(line)) !== undefined;
+    if (!this.#hasDomains && BARE_REGEX.test(line.slice(0, 1024)))
+      throw invalidList(
+        'weir cannot block by regular expressions',
+        'write ads.example for one name, or *.ads.example to include its subdomains',
+      );
+    return this.#hasDomains;
   }
 
   #read(text: string, number: number): void {

@@ -37,7 +37,7 @@ function readRecord(bytes: Buffer, at: number): StoredDomain {
   return { name, flags: bytes[at + FLAGS]!, until: bytes.readUInt32LE(at) };
 }
 
-/** It does not change once it is built. */
+/** A set does not change once it is built. */
 export class DomainSet {
   static readonly NONE = new DomainSet(Buffer.alloc(0), 0);
   size = 0;

@@ -1,4 +1,4 @@
-/** Reads and writes one entry of a block list that is about a domain. Pure functions. */
+/** Parses and prints the domain entries of block lists. */
 import { domainToASCII } from 'node:url';
 
 /** A flag of an entry: it does not include the subdomains. */
