@@ -1,5 +1,6 @@
 /** The rows of blocked domains and of `weir cut`. */
 import assert from 'node:assert/strict';
+import { eventually } from '../lab-test.ts';
 import { passes } from './attempts.ts';
 import { fails, isUnresolved } from './denies.ts';
 import { type Feature, WORLD } from './site.ts';
@@ -32,10 +33,11 @@ const CUT: Feature = {
   allows: {
     'a cut from the other host holds until it is undone': async (site, mark) => {
       try {
-        assert.match(await site.hosts[0].weir('cut', 'suspect'), /^Cut off suspect/);
+        // A slow host does not confirm in time, and the user repeats the command.
+        assert.match(await eventually(() => site.hosts[0].weir('cut', 'suspect')), /^Cut off suspect/);
         await fails('suspect', `http://${WORLD}/`)(site, `DENIED-${mark}`);
       } finally {
-        await site.hosts[0].weir('cut', '--undo', 'suspect');
+        await eventually(() => site.hosts[0].weir('cut', '--undo', 'suspect'));
       }
       await passes('suspect', `http://${WORLD}/`)(site, mark);
     },
