@@ -1,6 +1,6 @@
 /**
  * The entries in the lists of `weir protect`. They are those of the labels `weir.ingress` and `weir.egress`, and three more
- * that only a policy file can express: the peer `internet` for all public addresses, `PEER/icmp` for ping, and
+ * that only a policy file can express: the peer `internet` for all public IPv4 addresses, `PEER/icmp` for ping, and
  * `ANY_NAME`. Containers are always written in their exact form, such as `db@shop`, so `internet` is never one.
  */
 import {
@@ -45,22 +45,28 @@ export function isPublicPeer(peer: string): boolean {
   return address !== undefined && isPublicAddress(address);
 }
 
-/** Returns the ranges of `internet`. A LAN has public addresses with IPv6, so `lans` are left out too. */
-export function internetRanges(lans: readonly string[]): CidrRange[] {
-  const others = [...PRIVATE_RANGES, ...lans.map(parseCidr)];
-  return ['0.0.0.0/0', '2000::/3'].map((cidr) => ({
-    cidr,
-    except: [
-      ...new Set(others.filter((each) => cidrContains(parseCidr(cidr), each)).map(({ text }) => text)),
-    ],
-  }));
+/** Whether allowing `internet` allows a peer. */
+export const isInInternet = (peer: string): boolean => !peer.includes(':') && isPublicPeer(peer);
+
+function publicPart(cidr: string): CidrRange {
+  const inside = PRIVATE_RANGES.filter((each) => cidrContains(parseCidr(cidr), each));
+  return { cidr, except: inside.map(({ text }) => text) };
 }
+
+/**
+ * The ranges of `internet`. Allowing it opens no IPv6: a site's own networks have public IPv6 addresses, and no host
+ * knows all of them, such as those behind its router or a VPN.
+ */
+const INTERNET_RANGES = {
+  allow: [publicPart('0.0.0.0/0')],
+  deny: ['0.0.0.0/0', '2000::/3'].map(publicPart),
+};
 
 /** Returns the items of a rule for these entries. Throws UserError POLICY_LABEL_INVALID. */
 export function toItems(
   entries: readonly string[],
   direction: Direction,
-  internet: CidrRange[],
+  action: 'allow' | 'deny',
 ): EgressItem[] {
   const parse = (list: readonly string[]): EgressItem[] =>
     list.length === 0
@@ -69,14 +75,14 @@ export function toItems(
   const isSpecial = (entry: string): boolean => isPing(entry) || isInternet(entry);
   const special = entries.filter(isSpecial).flatMap((entry) => {
     const [item = {}, ...lookups] = parse([isPing(entry) ? splitItem(entry).peer : entry]);
-    const ranges = { [direction === 'egress' ? 'toCIDRSet' : 'fromCIDRSet']: internet };
+    const ranges = { [direction === 'egress' ? 'toCIDRSet' : 'fromCIDRSet']: INTERNET_RANGES[action] };
     const withPeer = isInternet(entry) ? { ...ranges, ...(item.toPorts && { toPorts: item.toPorts }) } : item;
     return [{ ...withPeer, ...(isPing(entry) && { icmps: [PING] }) }, ...lookups];
   });
   return [...parse(entries.filter((entry) => !isSpecial(entry))).map(withQueries), ...special];
 }
 
-/** A path in an entry allows any query. In a policy file, its pattern has to say so. */
+/** A path in an entry allows any query. In a policy file, the pattern has to include the query. */
 function withQueries(item: EgressItem): EgressItem {
   const [portRule] = item.toPorts ?? [];
   if (portRule?.rules?.http === undefined) return item;
@@ -87,13 +93,11 @@ function withQueries(item: EgressItem): EgressItem {
 }
 
 /** Returns the entries of a label that mean the same as one entry. A label has no exceptions, so `internet` needs many. */
-export function toLabelEntries(entry: string, internet: readonly CidrRange[]): string[] {
+export function toLabelEntries(entry: string): string[] {
   if (!isInternet(entry)) return [entry];
-  return internet
+  return INTERNET_RANGES.allow
     .flatMap(({ cidr, except = [] }) => subtract(parseCidr(cidr), except.map(parseCidr)))
-    .map(({ family, address, length, text }) =>
-      entry.replace(INTERNET, family === 4 ? text : `[${address}]/${length}`),
-    );
+    .map(({ text }) => entry.replace(INTERNET, text));
 }
 
 function subtract(range: Cidr, holes: readonly Cidr[]): Cidr[] {

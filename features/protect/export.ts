@@ -1,7 +1,7 @@
 /** Writes the rules of `weir protect` as labels, for users who want them in their Compose files. */
 import type { api } from '../../base/core/index.ts';
 import { namedBy } from '../../observe/index.ts';
-import { type CidrRange, DENY_KEY } from '../../policy/index.ts';
+import { DENY_KEY } from '../../policy/index.ts';
 import { isPing, isUnchecked, NOTHING, toLabelEntries } from './entries.ts';
 import {
   DIRECTIONS,
@@ -15,10 +15,7 @@ import {
 import { activeEntries } from './stored-rules.ts';
 
 /** Returns the labels of the enforced services and containers. */
-export function exportLabels(
-  { scopes, lines }: Protection,
-  internet: readonly CidrRange[],
-): Omit<api.ProtectionExport, 'rules'> {
+export function exportLabels({ scopes, lines }: Protection): Omit<api.ProtectionExport, 'rules'> {
   const enforced = lines.filter(
     ({ selector, action }) => action !== 'ignore' && findScope(scopes, selector)?.state === 'enforced',
   );
@@ -36,7 +33,7 @@ export function exportLabels(
       Object.entries(selector).map((pair) => pair.join('=')),
     );
     const { subject: name, project, isService } = named;
-    return { name, isService, ...(project !== undefined && { project }), labels: toLabels(all, internet) };
+    return { name, isService, ...(project !== undefined && { project }), labels: toLabels(all) };
   });
   return { containers, notes };
 }
@@ -48,7 +45,7 @@ function omission({ action, entry, until }: Line): string | undefined {
   return isPing(entry) || isUnchecked(entry) ? 'which a label cannot express' : undefined;
 }
 
-function toLabels(lines: readonly Line[], internet: readonly CidrRange[]): Record<string, string> {
+function toLabels(lines: readonly Line[]): Record<string, string> {
   const labels: Record<string, string> = {};
   for (const direction of DIRECTIONS) {
     const list = lines.filter((line) => line.direction === direction);
@@ -57,8 +54,7 @@ function toLabels(lines: readonly Line[], internet: readonly CidrRange[]): Recor
       list.filter((line) => line.entry !== NOTHING && !omission(line)),
       true,
     );
-    labels[`weir.${direction}`] =
-      allowed.flatMap((entry) => toLabelEntries(entry, internet)).join(', ') || NOTHING;
+    labels[`weir.${direction}`] = allowed.flatMap(toLabelEntries).join(', ') || NOTHING;
     if (denied.length > 0) labels[DENY_KEY] = denied.join(', ');
   }
   return labels;

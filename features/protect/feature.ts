@@ -2,7 +2,6 @@
  * Connects `weir protect` and `weir review` to the agent. The first learns what containers need, and then allows only that
  * (plan.ts). The second lists what is new or denied afterwards (review/). Both store imported rules (stored-rules.ts).
  */
-import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import {
   type api,
@@ -10,7 +9,6 @@ import {
   backgroundTasks,
   badRequest,
   describeError,
-  prefixAround,
   type Routes,
   type Task,
 } from '../../base/core/index.ts';
@@ -31,7 +29,6 @@ import { learnedNamesSubsystem } from '../names/feature.ts';
 import { notifySubsystem } from '../notify/feature.ts';
 import { psSubsystem } from '../ps/feature.ts';
 import { lookedUpSubsystem, suggestionsSubsystem } from '../suggest/feature.ts';
-import { internetRanges } from './entries.ts';
 import { gapWarning, requireKept } from './gaps.ts';
 import { containerState, isEverything } from './protection.ts';
 import { Protector } from './protector.ts';
@@ -52,14 +49,6 @@ const PROTECT_EVENTS = {
   remove: 'protect.remove',
 };
 const REVIEW_EVENTS = { allow: 'review.allow', deny: 'review.deny', undo: 'review.undo' };
-
-/** Returns the IPv6 networks of this host. DHCPv6 gives an address the length 128, although its LAN has 64. */
-function ipv6Lans(): string[] {
-  const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
-  return addresses
-    .flatMap(({ family, address }) => (family === 'IPv6' ? prefixAround(address, 64).text : []))
-    .toSorted();
-}
 
 const protectSubsystem = defineSubsystem({
   name: 'protection',
@@ -96,7 +85,6 @@ const protectSubsystem = defineSubsystem({
       surroundings: () => ({
         hasLabels: config.policyLabels === 'on',
         checksServerNames: extensions.requestProxy.value?.checksServerNames === true,
-        internet: internetRanges(ipv6Lans()),
       }),
       prepare: (rules) => (policyLabels.requireProxyFor(rules), policyLabels.use(rules)),
       historySeconds: config.historyDays * DAY_SECONDS,
@@ -155,7 +143,7 @@ async function protectStatus(
     : { state: 'warning', message: warning, details };
 }
 
-/** Collects the open entries from the flows, saves them, and tells the webhooks of each new one. */
+/** Collects the open entries from the flows, saves them, and sends each new one to the webhooks. */
 const reviewSubsystem = defineSubsystem({
   name: 'review',
   needs: [protectSubsystem, monitorSubsystem, notifySubsystem],

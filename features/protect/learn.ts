@@ -1,13 +1,13 @@
 /**
  * Turns the connections that have worked into the lines of `weir protect --enforce`. They are the suggestions of
- * features/suggest, with three differences, because nobody edits these rules: each container is named exactly, a port is
+ * features/suggest, with three differences, because these rules are not edited by hand: each container is named exactly, a port is
  * allowed with all its requests, and a service with very many servers gets `internet` in place of them.
  */
 import { type Steps, TCP, UDP } from '../../base/core/index.ts';
 import type { SeenConnection } from '../../observe/index.ts';
 import { isPeerName, splitItem } from '../../policy/index.ts';
 import { exactPeer, type Seen, serviceId, suggestionsFor } from '../suggest/index.ts';
-import { ALL_LOOKUPS, INTERNET, isDnsEntry, isPublicPeer } from './entries.ts';
+import { ALL_LOOKUPS, INTERNET, isDnsEntry, isInInternet, isPublicPeer } from './entries.ts';
 import type { PolicyView } from './policy-view.ts';
 import { DIRECTIONS, groupBy, hasPlainName, type Line, type Selector, selectorName } from './protection.ts';
 
@@ -29,7 +29,7 @@ export interface Learned {
 interface Summary {
   kept: SeenConnection[];
   entries: string[];
-  note?: string;
+  notes?: string[];
 }
 
 const isOutbound = ({ direction, other }: SeenConnection): boolean =>
@@ -59,7 +59,7 @@ export function* learn(all: Seen, view: PolicyView, sinceOf: (selector: Selector
     const summary = summarize(own, lookups.get(id)?.filter(isRecent) ?? [], known);
     kept.push(summary.kept);
     allow(selector, 'egress', summary.entries);
-    if (summary.note !== undefined) learned.notes.push(`${selectorName(selector)}: ${summary.note}`);
+    for (const note of summary.notes ?? []) learned.notes.push(`${selectorName(selector)}: ${note}`);
     yield;
   }
   for (const suggestion of yield* suggestionsFor(kept.flat(), {
@@ -121,17 +121,26 @@ function summarize(own: SeenConnection[], lookups: Seen['lookups'], known: reado
   };
 }
 
-function withInternet(own: readonly SeenConnection[], note?: string): Summary {
+/** `internet` has no IPv6, so IPv6 servers keep an entry each, unless they are too many. */
+function withInternet(own: readonly SeenConnection[], ...notes: string[]): Summary {
   const suffix = (protocol: number): string => ({ [TCP]: 'tcp', [UDP]: 'udp' })[protocol] ?? 'sctp';
   const ports = new Set(
     own.filter(isPublic).map(({ port, protocol }) => `${INTERNET}:${port}/${suffix(protocol)}`),
   );
   const usesDns = own.some((each) => isQuery(each) || each.address !== undefined);
+  const others = own
+    .filter((each) => !isQuery(each))
+    .map((each) => ({ ...each, peer: each.address ?? each.peer }))
+    .filter((each) => !(isPublic(each) && isInInternet(each.peer)));
+  const ipv6Servers = new Set(others.filter(isPublic).map(({ peer }) => peer)).size;
+  const isTooMany = ipv6Servers > MAX_SERVERS;
+  if (ipv6Servers > 0)
+    notes.push(
+      `\`internet\` is only IPv4, so ${isTooMany ? `its ${ipv6Servers}` : 'further'} IPv6 servers are denied`,
+    );
   return {
-    kept: own
-      .filter((each) => !isPublic(each) && !isQuery(each))
-      .map((each) => ({ ...each, peer: each.address ?? each.peer })),
+    kept: isTooMany ? others.filter((each) => !isPublic(each)) : others,
     entries: [...(ports.size > MAX_PORTS ? [INTERNET] : ports), ...(usesDns ? [ALL_LOOKUPS] : [])],
-    ...(note !== undefined && { note }),
+    notes,
   };
 }

@@ -27,7 +27,7 @@ test('enforcing allows what was seen since learning began, and nothing else', as
   site.expect([DB_OUT]);
 });
 
-test('a dry run tells how long it has watched, and what passes after it is not added', async () => {
+test('a dry run reports how long it has watched, and what passes after it is not added', async () => {
   const site = new Site(['shop/web', 'shop/db']);
   await site.protect('learn');
   site.expect([WEB_DB]);
@@ -138,7 +138,7 @@ test('a client of very many servers gets the internet, but of the LAN only what 
     new Site(['torrent']),
   );
   assert.deepEqual(entriesOf(site, 'torrent'), ['none', 'internet', 'world:53', '192.168.1.9:445/tcp']);
-  const passing = ['torrent 198.51.100.77 1', 'torrent 2001:db8:2::1 1', 'torrent nas.lan 445'];
+  const passing = ['torrent 198.51.100.77 1', 'torrent nas.lan 445'];
   const denied = [
     'torrent nas.lan 22',
     'torrent 10.1.1.1 80',
@@ -274,7 +274,7 @@ test('learning again opens no port to the world for good, and closes none to the
   await site.decide('allow', 'denied 192.168.0.0/16 shop/web 80/tcp');
   await site.decide('deny', 'denied world shop/web 80/tcp');
   await site.protect('learn', { seconds: 60 });
-  site.expect([fromLan, scan], [denied]);
+  site.expect([fromLan, scan], [denied, '2001:db8::5 shop/web 80']);
   assert.match((await site.protect('enforce')).notes.join(), /only `weir review` adds world:5432/);
   site.expect([fromLan], [denied, scan]);
 });
@@ -285,4 +285,13 @@ test('the servers that a service has already do not count towards the internet',
   site.connect(...manyServers('feeds', 52));
   await site.protect('enforce');
   site.expect(['feeds 203.0.113.51 6051'], ['feeds 198.51.100.7 6000']);
+});
+
+test('beside the internet, a few IPv6 servers keep their entries, and very many get a note', async () => {
+  const site = new Site(['few', 'many']);
+  const crowd = Array.from({ length: 51 }, (_, at) => `many 2001:db8::${at + 1} 80`);
+  await site.protect('learn');
+  site.expect([...manyServers('few', 51), 'few 2001:db8::1 80', ...crowd]);
+  assert.match((await site.protect('enforce')).notes.join(), /few: .*further IPv6.*many: .*its 51 IPv6/);
+  site.expect(['few 2001:db8::1 80', 'many 203.0.113.9 80'], ['few 2001:db8::2 80', crowd[0]!]);
 });

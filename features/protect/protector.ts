@@ -95,7 +95,7 @@ export class Protector {
   export(names?: readonly string[]): api.ProtectionExport {
     const [protection, surroundings] = [this.#select(names), this.#sources.surroundings()];
     const rules = withProtection([], protection, surroundings).map((rule) => ({ ...rule }));
-    return { ...exportLabels(protection, surroundings.internet), rules };
+    return { ...exportLabels(protection), rules };
   }
 
   /** Rejects with UserError PROTECT_NOT_FOUND, or with HostError CLUSTER_UNREACHABLE. */

@@ -12,7 +12,6 @@ import {
   withDeniedNames,
 } from '../../policy/index.ts';
 import type { Seen } from '../suggest/index.ts';
-import { internetRanges } from './entries.ts';
 import type { Member } from './protection.ts';
 import { Protector } from './protector.ts';
 
@@ -66,7 +65,6 @@ export class Site {
       surroundings: () => ({
         hasLabels: mode === 'on',
         checksServerNames: true,
-        internet: internetRanges(['2001:db8:1::/64']),
       }),
       prepare: async () => {},
       historySeconds: 30 * 86_400,
@@ -174,7 +172,7 @@ export class Site {
     };
     this.protector.entries.addFlow(flow as Partial<FlowKind> as FlowKind, occurrence);
     if (result.verdict === 'denied') return false;
-    this.#record(source, destination, { direction: 'egress', port, peer: to });
+    this.#record(source, destination, { direction: 'egress', port, peer: to.includes(':') ? `[${to}]` : to });
     this.#record(destination, source, { direction: 'ingress', port, peer: 'world' });
     return true;
   }

@@ -13,7 +13,6 @@
  * Both select only containers without the label for their direction, so a label takes over as soon as it appears.
  */
 import {
-  type CidrRange,
   DENY_LABEL,
   type Direction,
   isProtectRule,
@@ -47,7 +46,6 @@ export interface Surroundings {
   /** Whether labels have their full effect. Otherwise a label must not lift the protection. */
   hasLabels: boolean;
   checksServerNames: boolean;
-  internet: CidrRange[];
 }
 
 const LIST_LABEL = 'weir:list';
@@ -175,21 +173,21 @@ export function activeEntries(
 const hasNoName = (entry: string): boolean => isPing(entry) || isUnchecked(entry);
 
 function listRule(list: readonly Line[], scopes: readonly Scope[], surroundings: Surroundings): Rule {
-  const [{ selector, direction }, { internet, checksServerNames }] = [list[0]!, surroundings];
+  const [{ selector, direction }, { checksServerNames }] = [list[0]!, surroundings];
   const { allowed, denied } = activeEntries(list, findScope(scopes, selector)?.state === 'enforced');
   const checked = toItems(
     allowed.filter((entry) => !hasNoName(entry)),
     direction,
-    internet,
+    'allow',
   );
   const items = [
     ...(checksServerNames ? withListedNames(checked) : checked),
-    ...toItems(allowed.filter(hasNoName), direction, internet),
+    ...toItems(allowed.filter(hasNoName), direction, 'allow'),
   ];
   const denials = toItems(
     denied.filter((entry) => !isDnsEntry(entry)),
     direction,
-    internet,
+    'deny',
   );
   return {
     labels: [

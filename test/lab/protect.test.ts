@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { after } from 'node:test';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { statusOf } from './api.ts';
-import { remove } from './containers.ts';
+import { remove, start } from './containers.ts';
 import { isDenied, isDropped, isNameRefused } from './denials.ts';
 import { DRIVERS } from './driver.ts';
 import { Lan } from './lan.ts';
@@ -26,11 +26,12 @@ import { scene } from './scene.ts';
 const [WEB, DB, network] = ['shop-web-1', 'shop-db-1', 'protected'];
 let [web, db] = ['', ''];
 let lan: Lan;
+let outside: Awaited<ReturnType<typeof startSites>>;
 after(() => lan[Symbol.asyncDispose]());
 
 const { test } = scene('l7', async (host) => {
   lan = await Lan.start('protect');
-  await startSites(lan, host);
+  outside = await startSites(lan, host);
   await host.docker('network', 'create', ...DRIVERS, network);
   [web, db] = await Promise.all([
     startService(host, 'web', { network }),
@@ -151,4 +152,34 @@ test('names keep resolving through the published port of a DNS container, and at
   assert.doesNotMatch(await ask('api.example'), /^Name:/m);
   await decide(host, 'allow', `denied shop/own ${ROUTER} 53/udp`);
   await eventually(async () => assert.match(await ask('new.example'), /^Name:/m));
+});
+
+test('`internet` opens no IPv6 network of the site, whether routed or added later', async (host) => {
+  const [router, seen, routed, later] = ['2001:db8:1::2', '2001:db8:2::1', '2001:db8:2::2', '2001:db8:9::2'];
+  const add = (address: string): string[] => [
+    'ip',
+    'address',
+    'add',
+    `${address}/64`,
+    'dev',
+    'eth0',
+    'nodad',
+  ];
+  for (const address of [router, seen, routed, later]) await outside.run(add(address));
+  await host.run(add('2001:db8:1::1'));
+  await host.run(['ip', 'route', 'add', 'default', 'via', router]);
+  await host.docker('network', 'create', ...DRIVERS, '--ipv6', '--subnet', 'fd00:83::/64', 'both');
+  await start(host, 'crawler', { network: 'both' });
+  await fetches(host, 'crawler', `http://[${seen}]:8000`, 'http://203.0.113.[1-51]:8000');
+  await eventually(async () => {
+    const plan = await protect(host, { action: 'enforce', names: ['crawler'], dryRun: true });
+    assert.match(JSON.stringify(plan.added), /internet:8000/);
+  });
+  await protect(host, { action: 'enforce', names: ['crawler'] });
+  await host.run(add('2001:db8:9::1'));
+  await fetches(host, 'crawler', `http://[${seen}]:8000`, '203.0.113.250:8000');
+  for (const address of [ROUTER, router, routed, later])
+    assert.ok(await isDropped(host, 'crawler', address, 8000), address);
+  await decide(host, 'allow', `denied crawler [${routed}] 8000/tcp`);
+  await fetches(host, 'crawler', `http://[${routed}]:8000`);
 });

@@ -8,8 +8,7 @@ import { type FlowKind, type Named, namedBy, privateRangeAround } from '../../..
 // past the index: it does not export the advice, which the page imports directly too
 import { addressText, askedName, isDnsName, lacksRule } from '../../../policy/advice/allowance.ts';
 import { hostEntity, isContainer, refusedName } from '../../../policy/advice/peers.ts';
-import { isPublicAddress } from '../../../policy/index.ts';
-import { INTERNET } from '../entries.ts';
+import { INTERNET, isInInternet } from '../entries.ts';
 import { type Member, selectorName } from '../protection.ts';
 
 export interface Sighting extends Pick<api.ReviewEntry, 'id' | 'kind' | 'client' | 'server' | 'port'> {
@@ -124,7 +123,7 @@ function portText({ protocol, icmp, destination: { port } }: api.Flow): string {
 export function isToInternet(flow: api.Flow): boolean {
   return (
     refusedLookup(flow) !== undefined ||
-    (insideName(flow.destination) === undefined && isPublicAddress(flow.destination.ip))
+    (insideName(flow.destination) === undefined && isInInternet(flow.destination.ip))
   );
 }
 
