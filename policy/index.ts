@@ -119,6 +119,7 @@ export {
   type Interception,
   interceptedPatterns,
   interceptsMore,
+  NO_SNI,
   otherProtocolRule,
   passesOtherProtocols,
   treatName,

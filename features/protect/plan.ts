@@ -221,7 +221,7 @@ function* enforce(
 }
 
 const NAME_NOTE =
-  'on ports 80 and 443, a client must send the name of its rule; `weir review` lists one that does not, such as nginx';
+  'on ports 80 and 443, a client is denied if it sends another name than it has resolved; `weir review` lists it';
 const isChecked = ({ entry }: Line): boolean => isDnsEntry(entry) && /:(80|443)\/tcp$/.test(entry);
 
 const ruleText = ({ subject, direction, entry }: api.ProtectedRule): string =>

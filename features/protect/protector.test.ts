@@ -295,3 +295,15 @@ test('beside the internet, a few IPv6 servers keep their entries, and very many 
   assert.match((await site.protect('enforce')).notes.join(), /few: .*further IPv6.*many: .*its 51 IPv6/);
   site.expect(['few 2001:db8::1 80', 'many 203.0.113.9 80'], ['few 2001:db8::2 80', crowd[0]!]);
 });
+
+test('a learned name passes without an SNI, unless that would get around another rule', async () => {
+  const site = await enforcedSite();
+  const [nameless, reviewed] = [`${WEB_API} SNI`, 'shop/web new.example 443'];
+  site.expect([WEB_API, nameless], [reviewed, `${WEB_API} SNI ads.example`]);
+  await site.decide('allow', `denied ${reviewed}/tcp`);
+  site.expect([reviewed], [`${reviewed} SNI`]);
+  for (const denial of ['api.example:443 PUT /a', 'api.example:443']) {
+    site.run('shop/web', `weir:egress-deny=${denial}`);
+    site.expect([], [nameless]);
+  }
+});

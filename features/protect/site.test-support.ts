@@ -95,7 +95,7 @@ export class Site {
     return this.protector.change({ action, all: more.names === undefined, ...more });
   }
 
-  /** Returns those of the connections, such as `shop/web shop/db 5432` or `a b 80 GET /x`, that pass. */
+  /** Returns those of the connections, such as `shop/web shop/db 5432`, `a b 80 GET /x` or `a b 443 SNI name`, that pass. */
   connect(...texts: string[]): string[] {
     return texts.filter((text) => this.#connect(text));
   }
@@ -138,10 +138,11 @@ export class Site {
   }
 
   #connect(text: string): boolean {
-    const [from = '', to = '', portText, method, path = ''] = text.split(' ');
+    const [from = '', to = '', portText, verb, path = ''] = text.split(' ');
+    const [method, serverName] = verb === 'SNI' ? [undefined, path] : [verb, to];
     const [source, destination, port] = [this.#peer(from), this.#peer(to), Number(portText)];
     const handshake =
-      port === 443 && destination.dnsNames ? ({ kind: 'tls', serverName: to } as const) : undefined;
+      port === 443 && destination.dnsNames ? ({ kind: 'tls', serverName } as const) : undefined;
     const request =
       method === undefined ? handshake : { kind: 'http' as const, method, path, host: to, headers: [] };
     const declared = new Set([source, destination].flatMap(({ labels }) => this.#declared.of(labels)));

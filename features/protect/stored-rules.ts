@@ -15,9 +15,11 @@
 import {
   DENY_LABEL,
   type Direction,
+  type EgressItem,
   isProtectRule,
   type LabelSelector,
   labelValues,
+  NO_SNI,
   parseItem,
   parsePolicy,
   PROTECT_LABEL,
@@ -172,6 +174,25 @@ export function activeEntries(
 /** Whether the traffic of an entry has no name in it that the proxy could check. */
 const hasNoName = (entry: string): boolean => isPing(entry) || isUnchecked(entry);
 
+/**
+ * Allows handshakes without an SNI, as nginx sends them, at the addresses of learned names. Learning sees connections and
+ * not their handshakes, so each of them may have had none.
+ */
+function namelessItems(list: readonly Line[], allowed: readonly string[]): EgressItem[] {
+  const toFQDNs = list
+    .filter(
+      ({ decision, entry }) => decision === undefined && entry.endsWith(':443/tcp') && isDnsEntry(entry),
+    )
+    .flatMap(({ entry }) => (allowed.includes(entry) ? (parseItem(entry).name ?? []) : []));
+  if (toFQDNs.length === 0) return [];
+  return [
+    {
+      toFQDNs,
+      toPorts: [{ ports: [{ port: '443', protocol: 'TCP' }], serverNames: [NO_SNI], otherProtocols: true }],
+    },
+  ];
+}
+
 function listRule(list: readonly Line[], scopes: readonly Scope[], surroundings: Surroundings): Rule {
   const [{ selector, direction }, { checksServerNames }] = [list[0]!, surroundings];
   const { allowed, denied } = activeEntries(list, findScope(scopes, selector)?.state === 'enforced');
@@ -181,7 +202,7 @@ function listRule(list: readonly Line[], scopes: readonly Scope[], surroundings:
     'allow',
   );
   const items = [
-    ...(checksServerNames ? withListedNames(checked) : checked),
+    ...(checksServerNames ? [...withListedNames(checked), ...namelessItems(list, allowed)] : checked),
     ...toItems(allowed.filter(hasNoName), direction, 'allow'),
   ];
   const denials = toItems(

@@ -12,6 +12,9 @@ import { SECRET_PORT, secretNames } from '../secret-target.ts';
 import { type Denials, denialsOfName, hasRequest } from './denials.ts';
 import type { Clause, HttpFilter, NameClause, TlsFilter } from './filter.ts';
 
+/** In `serverNames`, this reserved name stands for a handshake without a server name. */
+export const NO_SNI = 'no-sni.invalid';
+
 /** A name whose TLS the proxy intercepts. The fields without a comment are as in `Inside`. */
 export interface Interception {
   action: 'open';
@@ -120,6 +123,15 @@ export function passthroughFilter({ layers, denied }: TlsFilter): TlsFilter {
   };
 }
 
+/**
+ * Removes the clauses for `NO_SNI` where a client could get around a rule by omitting the name: if the filter intercepts
+ * a name, or refuses other traffic that has none.
+ */
+export function withoutUnsafeNoSni(filter: TlsFilter): TlsFilter {
+  if (passesOtherProtocols(filter) && interceptedPatterns(filter).length === 0) return filter;
+  return { ...filter, layers: filter.layers.map((layer) => layer.filter(({ match }) => match !== NO_SNI)) };
+}
+
 /** Whether traffic that is not TLS may pass: no denial may be for this server, and each layer must allow it. */
 export function passesOtherProtocols(filter: TlsFilter): boolean {
   return otherProtocolRule(filter) === undefined;
@@ -179,6 +191,7 @@ function isPlain({ inside }: NameClause): boolean {
 /** Whether a clause applies to a server name. */
 function isFor({ match, inside }: NameClause, name: string): boolean {
   if (match === '') return true;
+  if (match === NO_SNI) return name === '';
   if (selects(inside?.except ?? [], name)) return false;
   return selects([match], name) && selects(inside?.serverNames ?? ['*'], name);
 }

@@ -34,6 +34,7 @@ import {
 } from '../requests/combine.ts';
 import type { RequestFilter } from '../requests/filter.ts';
 import { isHttp } from '../requests/port-rule.ts';
+import { withoutUnsafeNoSni } from '../requests/server-name.ts';
 import type { DeniedName } from '../rule.ts';
 import { SECRET_PORT, secretNames, secretTarget } from '../secret-target.ts';
 import type { CompiledItem, CompiledRule } from './compile.ts';
@@ -272,7 +273,8 @@ class Allows {
       const ofSecret = [...allows, ...(filter === undefined ? [] : named)].find((allow) => allow.isOfSecret);
       const secretPort = ofSecret?.ports[0]?.port ?? SECRET_PORT;
       const label = { ...this.#secrets, ...(secretPort !== SECRET_PORT && { secretPort }) };
-      const whole = withDenials(ofSecret === undefined ? filter : withSecrets(filter, label), denials, port);
+      const all = withDenials(ofSecret === undefined ? filter : withSecrets(filter, label), denials, port);
+      const whole = all?.kind === 'tls' ? withoutUnsafeNoSni(all) : all;
       const isLearning = whole?.kind === 'tls' && named.some((allow) => allow.isLearning);
       this.#filters.set(key, isLearning ? { ...whole, isLearning } : whole);
     }

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import { sized } from '../../base/core/long.test-support.ts';
 import type { RequestRecord, SlotSide } from '../../features/l7/index.ts';
-import { decideRequest } from '../../policy/index.ts';
+import { decideRequest, NO_SNI } from '../../policy/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { withLong } from '../support/long.ts';
 import { Random } from '../support/random.ts';
@@ -90,6 +90,15 @@ test('refuses and records a handshake with another server name or none', async (
     assert.deepEqual([passes, request, verdict], [false, { kind: 'tls', serverName: name ?? '' }, 'denied']);
   }
   assert.equal(connections, 0);
+});
+
+test('passes a handshake without a server name if that is allowed, but none that hides its name', async () => {
+  await allow(side(['a.example', NO_SNI]));
+  const { passes, record } = await send([await helloOf()]);
+  assert.deepEqual([passes, (await record()).rule], [true, 2]);
+  const hello = await helloOf('c.example');
+  for (const pieces of [[hello], [hello.subarray(5, 60), hello.subarray(60)].map(tlsRecord)])
+    assert.equal((await send(pieces)).passes, false);
 });
 
 test('refuses an allowed server name that continues after a control character', async () => {

@@ -41,7 +41,7 @@ const { test } = scene('l7', async (host) => {
 
 test('a new domain can be denied while a project learns, and others at its address still pass', async (host) => {
   assert.match(await host.weir('protect', '--all'), /^shop: learn$/m);
-  await fetches(host, WEB, 'db', 'api.example', 'ads.example');
+  await fetches(host, WEB, 'db', 'api.example', 'ads.example', 'backup.example:443');
   await host.runIn(WEB, 'ping', '-c', '1', db);
   await decide(host, 'deny', 'new shop/web ads.example 80/tcp');
   await eventually(async () =>
@@ -64,6 +64,18 @@ test('--enforce allows only what was seen', async (host) => {
   assert.ok(await isNameRefused(host, WEB, 'ads.example'));
   assert.ok(await isNameRefused(host, DB, 'new.example'));
   await entryId(host, 'denied shop/db new.example 443/tcp');
+});
+
+test('a TLS client without an SNI reaches a learned name, and one with another SNI does not', async (host) => {
+  // The site answers a handshake with plain HTTP, which the client reports as a wrong version.
+  const errorOf = async (...url: string[]) =>
+    (await host.attemptIn(WEB, 'curl', '-skSm', '30', ...url)).stderr;
+  await fetches(host, WEB, 'backup.example:443');
+  assert.match(await errorOf(`https://${PUBLIC}`), /wrong version/);
+  assert.doesNotMatch(
+    await errorOf('--resolve', `ads.example:443:${PUBLIC}`, 'https://ads.example'),
+    /wrong version/,
+  );
 });
 
 test('allowing a denied connection opens both ends, and status stays Ok', async (host) => {

@@ -6,7 +6,7 @@
  * A condition must match the same requests as weir's own matcher. That includes refusing paths that a server could
  * resolve to something that the rule does not allow, such as `/public/../admin`.
  */
-import { complementToRe2, ruleHeaderMatches, literalToPcre } from '../../../policy/index.ts';
+import { complementToRe2, ruleHeaderMatches, literalToPcre, NO_SNI } from '../../../policy/index.ts';
 import { patternToRe2, SPELLINGS, compileTarget } from '../../../policy/index.ts';
 import type { HeaderMatch, HttpRule, Spelling } from '../../../policy/index.ts';
 
@@ -113,6 +113,7 @@ function complementPattern(match: Pick<HeaderMatch, 'value' | 'regex'>): string 
  */
 export function nameCondition(pattern: string): Condition {
   if (pattern === '') return not(ALWAYS);
+  if (pattern === NO_SNI) return not(nameCondition('*'));
   if (pattern === '*') return serverName('(?s).+');
   if (!pattern.includes('*')) return { requested_server_name: { exact: pattern } };
   const isDeep = pattern.startsWith('**.');

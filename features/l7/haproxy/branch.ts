@@ -29,6 +29,7 @@ import {
   type HttpRule,
   lineToPcre,
   literalToPcre,
+  NO_SNI,
   parsePattern,
   patternToPcre,
   ruleHeaderMatches,
@@ -155,9 +156,13 @@ export function skipTo(start: string): string {
   return `(?:(?!${start})${ANY_LINE})*+${start}${ANY_LINE}`;
 }
 
+/** Follows the empty name in the key of a handshake that HAProxy cannot read, and that may have any name. */
+export const UNREAD = 'u';
+
 /** Returns the branch for a server name or a pattern of names. It matches the same names as `selectsName`. */
 export function serverNameBranch({ rule, match }: Clause<string>): Branch {
   if (match === '*') return { rule, tokens: [String.raw`[^\n]++\n`], conditions: '' };
+  if (match === NO_SNI) return { rule, tokens: [String.raw`\n(?!${UNREAD})`], conditions: '' };
   if (match === '') return { rule, tokens: ['(?!)'], conditions: '' };
   if (!match.includes('*')) return { rule, tokens: lineTokens(literalToPcre(match)), conditions: '' };
   const isDeep = match.startsWith('**.');

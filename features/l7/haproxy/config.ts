@@ -18,6 +18,7 @@ import { connectionLimits, HELLO_MS, MAX_HEADERS } from '../limits.ts';
 import { SHARED } from '../process.ts';
 import { DRAIN, DRAIN_RULES, IS_DRAINED, unansweredRules } from './answers-config.ts';
 import { againRules, CHECK_SERVERS, IS_DETOUR } from './body-config.ts';
+import { UNREAD } from './branch.ts';
 import { note } from './causes.ts';
 import { CHANGE_ROOM, changeRules } from './changes-config.ts';
 import { checkSections } from './check-config.ts';
@@ -226,8 +227,9 @@ function tlsRules(map: string): string[] {
     `${rule} set-var(txn.length) ${bytes(3, 2)},hex2i if { ${bytes(0, 1)} -m str 16 } { req.len ge 9 }`,
     `${rule} set-var(txn.whole) bool(1) if { var(txn.length) -m found } ${isOneRecord} { req.len,sub(txn.length) ge 5 }`,
     `${rule} set-var(txn.name) req.ssl_sni,lower,url_enc if { var(txn.whole) -m found }`,
+    `${rule} set-var(txn.unread) str(${UNREAD}) unless { var(txn.whole) -m found }`,
     ...interceptionRules(),
-    String.raw`${rule} set-var-fmt(txn.key) "s%[${RULES_ID}]\n%[var(txn.name)]\n${OFFSET_LINE}"`,
+    String.raw`${rule} set-var-fmt(txn.key) "s%[${RULES_ID}]\n%[var(txn.name)]\n%[var(txn.unread)]${OFFSET_LINE}"`,
     ...steps(rule, map),
     `${rule} reject unless ${IS_ALLOWED}`,
     USE_SITE,
