@@ -69,6 +69,11 @@ const ORDERS: [promise: string, subsystem: string, needs: string[]][] = [
     ['other clusters', 'Services of Kubernetes'],
   ],
   ['block lists apply to the first packet of a container', 'ready for containers', ['block lists']],
+  [
+    'a stopping agent can withdraw permissions from the proxies',
+    'ends of learning and decisions',
+    ['requests'],
+  ],
   ['Docker does not wait for etcd', 'cluster', ['plugin']],
 ];
 

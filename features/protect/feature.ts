@@ -20,6 +20,8 @@ import {
   networkApiSubsystem,
   policyLabelsSubsystem,
   policySubsystem,
+  readySubsystem,
+  redirectSubsystem,
 } from '../../network/feature.ts';
 import { type AuditedChange, POLICY_KEY, readLargeState } from '../../network/index.ts';
 import { monitorSubsystem } from '../../observe/feature.ts';
@@ -50,7 +52,7 @@ const PROTECT_EVENTS = {
 };
 const REVIEW_EVENTS = { allow: 'review.allow', deny: 'review.deny', undo: 'review.undo' };
 
-const protectSubsystem = defineSubsystem({
+export const protectSubsystem = defineSubsystem({
   name: 'protection',
   needs: [
     questionsSubsystem,
@@ -144,7 +146,7 @@ async function protectStatus(
 }
 
 /** Collects the open entries from the flows, saves them, and sends each new one to the webhooks. */
-const reviewSubsystem = defineSubsystem({
+export const reviewSubsystem = defineSubsystem({
   name: 'review',
   needs: [protectSubsystem, monitorSubsystem, notifySubsystem],
   open: ({ protector, config, flowLog, notifier, supervisor, log }) => {
@@ -177,15 +179,22 @@ const reviewSubsystem = defineSubsystem({
 });
 
 /** Ends learning and decisions whose time is over. Each host tries, and the first one changes the policy. */
-const expirySubsystem = defineSubsystem({
+export const expirySubsystem = defineSubsystem({
   name: 'ends of learning and decisions',
-  needs: [protectSubsystem, policySubsystem, networkApiSubsystem, auditLogSubsystem],
-  open: ({ protector, policy, audited, auditLog, supervisor, log }) => {
+  needs: [
+    protectSubsystem,
+    policySubsystem,
+    networkApiSubsystem,
+    auditLogSubsystem,
+    redirectSubsystem,
+    readySubsystem, // the proxies must still follow the rules when this closes
+  ],
+  open: ({ protector, policy, audited, auditLog, redirect, supervisor, log }) => {
     const audit = (change: AuditChange): void => auditLog.write({ origin: 'agent' }, change);
     const run = async (): Promise<number | undefined> => {
       if (protector.nextEnd <= Date.now())
         for (const reason of (await audited({ audit }, 'protect.expire', () => protector.expire())).notes)
-          log.warn('learning has ended without new rules', { reason });
+          log.warn('learning has ended without the connections of a host', { reason });
       const left = protector.nextEnd - Date.now();
       if (left === Infinity) return undefined;
       return left > 0 ? Math.min(left, WAIT_MS) : RETRY_MS;
@@ -198,7 +207,12 @@ const expirySubsystem = defineSubsystem({
       maxRetryMs: RETRY_MS,
       isVital: true,
     };
-    return { serve: () => void (task = supervisor.start(options)), close: () => task?.stop() };
+    const close = async (): Promise<void> => {
+      if (task === undefined) return;
+      await Promise.all([task.stop(), protector.withdrawal.withdraw(Infinity)]);
+      await redirect.loading;
+    };
+    return { serve: () => void (task = supervisor.start(options)), close };
   },
 });
 

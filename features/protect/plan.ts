@@ -320,12 +320,14 @@ export function isDue({ until }: Line | Scope, now: number): boolean {
   return until !== undefined && Date.parse(until) <= now;
 }
 
-/** Returns the change that the time demands: learning with an end is enforced, and decisions with an end are removed. */
-export function* planExpiry(view: PolicyView, facts: Facts): Steps<Plan> {
+/** Returns the change that is due at a time: learning is enforced, and decisions are removed. A denial never ends early. */
+export function* planExpiry(view: PolicyView, facts: Facts, time = facts.now): Steps<Plan> {
   const targets = view.protection.scopes
-    .filter((scope) => isDue(scope, facts.now))
+    .filter((scope) => isDue(scope, time))
     .map(({ selector }) => selector);
   const plan = yield* enforce(view, { targets, known: knownContainers(view.protection, facts) }, {}, facts);
-  const lines = plan.protection.lines.filter((line) => !isDue(line, facts.now));
+  const lines = plan.protection.lines.filter(
+    (line) => !isDue(line, line.action === 'deny' ? facts.now : time),
+  );
   return { ...plan, protection: { ...plan.protection, lines } };
 }

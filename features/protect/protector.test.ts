@@ -117,19 +117,35 @@ test('learning again only adds, leaves out what was denied, and ends by itself',
   site.expect([WEB_DB, WEB_API, DB_WEB, 'shop/web new.example 443'], [DB_OUT, 'shop/web ads.example 443']);
 });
 
-test('learning ends in time although another host does not answer', async () => {
+test('learning ends in time, with what the others have seen, if a host does not answer', async () => {
   const site = await enforcedSite();
   await site.protect('learn', { seconds: 60 });
+  site.expect([DB_WEB]);
   site.hosts.set('dead', () => Promise.reject(new Error('no answer')));
   site.now += 60_000;
   assert.deepEqual((await site.protector.expire()).notes, ['no answer']);
-  site.expect([WEB_DB], [DB_OUT]);
+  site.expect([WEB_DB, DB_WEB], [DB_OUT]);
 });
 
 test('nothing is protected while a host has an earlier release', async () => {
   const site = new Site(['shop/web']);
   site.hosts.set('old', async () => undefined);
   await assert.rejects(site.protect('learn'), /old cannot enforce/);
+});
+
+test('an import or a revert adds no rule that a host with an earlier release would refuse', async () => {
+  const site = await enforcedSite();
+  const { rules } = site.policy;
+  site.hosts.set('old', async () => undefined);
+  const named = (more = '') =>
+    `[{endpointSelector: {}, egress: [{toPorts: [{ports: [{port: 443}], serverNames: [a.io]${more}}]}]}]`;
+  await importText(site, named());
+  await assert.rejects(importText(site, named(', otherProtocols: true')), /old cannot enforce/);
+  await site.protect('off');
+  await assert.rejects(
+    site.policy.replace(() => [...rules], { force: true }),
+    /old cannot enforce/,
+  );
 });
 
 test('a client of very many servers gets the internet, but of the LAN only what it has used', async () => {

@@ -2,12 +2,13 @@
  * Does the agent's work for `weir protect` and `weir review`: it asks all hosts what they have seen, computes a plan, and
  * writes that as one revision of the policy. The plan is computed again if another host has changed the policy meanwhile.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type api, describeError, HostError, inTurns, isSameJson } from '../../base/core/index.ts';
 import type { Questions } from '../../cluster/index.ts';
 import type { PolicyRepository } from '../../network/index.ts';
 import { namedBy } from '../../observe/index.ts';
 import { isProtectRule, type Rule, withDeniedNames } from '../../policy/index.ts';
-import type { Seen } from '../suggest/index.ts';
+import type { Seen, Tolerance } from '../suggest/index.ts';
 import { exportLabels } from './export.ts';
 import { type Facts, findSelectors, isDue, type Plan, planChange, planExpiry } from './plan.ts';
 import { PolicyView, type ViewSources } from './policy-view.ts';
@@ -25,9 +26,12 @@ import { findChoices } from './review/choices.ts';
 import { entryViews, mergeEntries, planDecision, withOneForScanners } from './review/decisions.ts';
 import { type EntrySources, OpenEntries, type OpenEntry } from './review/open-entries.ts';
 import { lineText, type Surroundings, withProtection } from './stored-rules.ts';
+import { Withdrawal } from './withdrawal.ts';
 
 const QUESTION = 'review';
 const ANSWER_MS = 2_000;
+/** A stopping agent gives a subsystem four seconds. These are the parts for computing rules, and for other hosts' answers. */
+const WITHDRAWAL_MS = { all: 2_500, answer: 1_000 };
 const NOTHING_SEEN: Seen = {
   seen: [],
   running: [],
@@ -40,7 +44,7 @@ export interface ProtectorSources extends ViewSources, Pick<EntrySources, 'membe
   policy: PolicyRepository;
   questions: Pick<Questions, 'others' | 'handle' | 'askIfKnown'>;
   listContainers(): Promise<api.ListedContainer[]>;
-  collectSeen(seconds: number): Promise<Seen>;
+  collectSeen(seconds: number, tolerance?: Tolerance): Promise<Seen>;
   surroundings(): Surroundings;
   /** Rejects if this host cannot enforce the rules. Otherwise it adds the container names that they use to identities. */
   prepare(rules: readonly Rule[]): Promise<void>;
@@ -61,6 +65,7 @@ interface Reports extends Report {
 
 export class Protector {
   readonly entries: OpenEntries;
+  readonly withdrawal: Withdrawal;
   readonly #sources: ProtectorSources;
   readonly #views = new WeakMap<readonly Rule[], PolicyView>();
 
@@ -72,6 +77,17 @@ export class Protector {
       members: () => sources.members(),
       withOwnNames: (flow) => sources.withOwnNames(flow),
       keepMs: sources.historySeconds * 1000,
+    });
+    this.withdrawal = new Withdrawal({
+      policy: sources.policy,
+      now: () => sources.now(),
+      rewrite: (rules, protection) => withProtection(rules, protection, sources.surroundings()),
+      rulesAt: (rules, time) => Promise.race([this.#rulesAt(rules, time), rejectAfter(WITHDRAWAL_MS.all)]),
+    });
+    sources.policy.onRequire.add(async (before, after) => {
+      const present = new Set(before.filter(needsRelease).map((rule) => JSON.stringify(rule)));
+      if (after.some((rule) => needsRelease(rule) && !present.has(JSON.stringify(rule))))
+        requireRelease(await this.#reports());
     });
     sources.questions.handle(QUESTION, () => this.report());
   }
@@ -144,21 +160,39 @@ export class Protector {
     );
   }
 
-  /** Ends what is due. If a host does not answer, learning still ends, without what it has seen. */
+  /**
+   * Ends what is due. If a host does not answer, learning still ends, without what that host has seen. If the policy cannot
+   * be changed, it withdraws the permissions on this host, and rejects.
+   */
   async expire(): Promise<api.ProtectionChange> {
     const notes: string[] = [];
     const now = this.#sources.now();
-    const learns = this.view().protection.scopes.some((scope) => isDue(scope, now));
-    const seen =
-      learns &&
-      (await this.#sources
-        .collectSeen(this.#sources.historySeconds)
-        .catch((error: unknown) => void notes.push(describeError(error))));
-    const facts = {
-      ...this.#facts(learns ? await this.#reports() : { entries: [], members: [] }, seen || NOTHING_SEEN),
-      now,
-    };
-    return { ...(await this.#apply((view) => inTurns(planExpiry(view, facts)))), notes };
+    try {
+      const seen = await this.#seenIfDue(now, {
+        onMissing: (error) => void notes.push(describeError(error)),
+      });
+      const facts = {
+        ...this.#facts(seen ? await this.#reports() : { entries: [], members: [] }, seen),
+        now,
+      };
+      return { ...(await this.#apply((view) => inTurns(planExpiry(view, facts)))), notes };
+    } catch (error) {
+      await this.withdrawal.withdraw(now);
+      throw error;
+    }
+  }
+
+  async #seenIfDue(time: number, tolerance: Tolerance): Promise<Seen | undefined> {
+    if (!this.view().protection.scopes.some((scope) => isDue(scope, time))) return undefined;
+    return this.#sources.collectSeen(this.#sources.historySeconds, tolerance);
+  }
+
+  async #rulesAt(rules: readonly Rule[], time: number): Promise<Rule[]> {
+    const seen = await this.#seenIfDue(time, { answerMs: WITHDRAWAL_MS.answer, onMissing: () => {} });
+    const plan = await inTurns(planExpiry(this.view(rules), this.#facts(await this.report(), seen), time));
+    const narrowed = withProtection(rules, plan.protection, this.#sources.surroundings());
+    await this.#sources.prepare(withDeniedNames(narrowed.filter(isProtectRule)));
+    return narrowed;
   }
 
   #select(names: readonly string[] = []): Protection {
@@ -180,7 +214,7 @@ export class Protector {
     };
   }
 
-  #facts({ entries, members }: Report, seen: Seen): Facts {
+  #facts({ entries, members }: Report, seen = NOTHING_SEEN): Facts {
     const pings = entries.filter(({ kind, port }) => kind === 'new' && port === 'icmp');
     return {
       now: this.#sources.now(),
@@ -247,12 +281,26 @@ function describe(
   return { scopes: scopes.map(scopeView), added, removed, notes };
 }
 
+async function rejectAfter(ms: number): Promise<never> {
+  await sleep(ms, undefined, { ref: false });
+  throw new Error(`no result after ${ms} ms`);
+}
+
+/** Whether weir 0.4.0 would refuse a rule, or ignore its denied names and its ends. */
+function needsRelease(rule: Rule): boolean {
+  const items = [...(rule.ingress ?? []), ...(rule.egress ?? [])];
+  return (
+    isProtectRule(rule) ||
+    items.some(({ toPorts = [] }) => toPorts.some(({ otherProtocols }) => otherProtocols))
+  );
+}
+
 /** An earlier release would refuse these rules, and with them every later change of the policy. */
 function requireRelease({ earlier }: Reports): void {
   if (earlier.length > 0)
     throw new HostError(
       'CLUSTER_UNREACHABLE',
-      `${earlier.join(', ')} cannot enforce the rules of weir protect`,
+      `${earlier.join(', ')} cannot enforce rules of weir protect, or rules with otherProtocols`,
       {
         hint: 'upgrade weir on all hosts first',
       },

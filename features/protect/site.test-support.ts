@@ -1,12 +1,13 @@
 /** A host without a kernel: the real policy decides on each connection, and its flow and record go to a `Protector`. */
 import assert from 'node:assert/strict';
 import { type api, DROP_POLICY_DENIED, DROP_POLICY_DENY, TCP, tryAddress } from '../../base/core/index.ts';
-import { PolicyRepository } from '../../network/index.ts';
+import { POLICY_KEY, PolicyRepository } from '../../network/index.ts';
 import { type FlowKind, namedBy, type SeenConnection } from '../../observe/index.ts';
 import {
   compile,
   DeclaredRules,
   type PolicyLabelsMode,
+  type Rule,
   trace,
   type TraceResult,
   withDeniedNames,
@@ -26,15 +27,26 @@ export class Site {
   readonly listed: api.ListedContainer[] = [];
   /** What each other host answers. */
   readonly hosts = new Map<string, () => Promise<unknown>>();
+  /** The stored policy, and whether writing it fails. */
+  readonly disk = { value: undefined as unknown, isFull: false };
   readonly policy = new PolicyRepository({
-    records: { get: async () => undefined, put: async () => {}, delete: async () => {} },
-    target: { apply: nothing, check: nothing },
+    records: {
+      get: async (key) => (key === POLICY_KEY ? { key, value: this.disk.value, revision: 1 } : undefined),
+      put: async (_key, value) => {
+        assert.ok(!this.disk.isFull, 'the disk is full');
+        this.disk.value = value;
+      },
+      delete: async () => {},
+    },
+    target: { apply: (rules) => void (this.#inForce = rules), check: nothing },
   });
+  #inForce: Rule[] = [];
   readonly protector: Protector;
   readonly seen: SeenConnection[] = [];
   readonly #declared: DeclaredRules;
 
-  constructor(names: string[], mode: PolicyLabelsMode = 'on') {
+  constructor(names: string[], mode: PolicyLabelsMode = 'on', laterMs = 0) {
+    this.now += laterMs;
     for (const name of names) this.run(name);
     this.#declared = new DeclaredRules({ mode, optionsOf: () => ({}) });
     const { hosts } = this;
@@ -52,8 +64,8 @@ export class Site {
       members: () => [...this.members.values()],
       withOwnNames: (flow) => flow,
       listContainers: async () => this.listed,
-      collectSeen: async () => {
-        await Promise.all(Array.from(hosts.values(), (answer) => answer()));
+      collectSeen: async (_seconds, tolerance) => {
+        await Promise.all(Array.from(hosts.values(), (answer) => answer().catch(tolerance?.onMissing)));
         return {
           seen: this.seen,
           running: [],
@@ -154,7 +166,7 @@ export class Site {
       publishedPorts: dports,
       ...(request && { request }),
     };
-    const result = trace(compile([...withDeniedNames(this.policy.rules), ...declared]), query, context);
+    const result = trace(compile([...withDeniedNames(this.#inForce), ...declared]), query, context);
     const flow = {
       source,
       destination: { ...destination, port },

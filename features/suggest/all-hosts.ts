@@ -55,10 +55,20 @@ export interface Seen {
   coveredSeconds: number;
 }
 
+/** Leaves out the hosts that do not answer, in place of rejecting. */
+export interface Tolerance {
+  answerMs?: number | undefined;
+  onMissing: (error: unknown) => void;
+}
+
 /** Returns the connections of the last seconds that both ends have allowed. Rejects as `collectSuggestions`. */
-export async function collectSeen(sources: SuggestSources, seconds: number): Promise<Seen> {
+export async function collectSeen(
+  sources: SuggestSources,
+  seconds: number,
+  tolerance?: Tolerance,
+): Promise<Seen> {
   // Collect all networks: a server on another network is needed to confirm its clients' connections.
-  const all = await ofAllHosts(sources, { network: undefined, seconds });
+  const all = await ofAllHosts(sources, { network: undefined, seconds }, tolerance);
   const seen = await inTurns(
     confirmed(
       all.flatMap((each) => each.seen),
@@ -85,24 +95,32 @@ function otherHosts({ cluster }: SuggestSources): string[] {
   return cluster?.nodes.list().flatMap(({ isLocal, name }) => (isLocal ? [] : name)) ?? [];
 }
 
-function ofAllHosts(sources: SuggestSources, query: ObservationQuery): Promise<Observations[]> {
-  return Promise.all([
+async function ofAllHosts(
+  sources: SuggestSources,
+  query: ObservationQuery,
+  tolerance?: Tolerance,
+): Promise<Observations[]> {
+  const all = await Promise.all([
     collectObservations(sources, query),
-    ...otherHosts(sources).map((node) => requestFrom(sources, node, query)),
+    ...otherHosts(sources).map((node) =>
+      requestFrom(sources, node, query, tolerance?.answerMs).catch(tolerance?.onMissing),
+    ),
   ]);
+  return all.flatMap((each) => each ?? []);
 }
 
 async function requestFrom(
   { hosts }: SuggestSources,
   node: string,
   observe: ObservationQuery,
+  answerMs = ANSWER_MS,
 ): Promise<Observations> {
   let timer: NodeJS.Timeout | undefined;
   try {
     const answer = await Promise.race([
-      hosts?.channel?.request(node, PEER_CHANNEL_PORT, { observe }, ANSWER_MS),
+      hosts?.channel?.request(node, PEER_CHANNEL_PORT, { observe }, answerMs),
       new Promise(
-        (resolve) => (timer = setTimeout(resolve, distantTimeout(ANSWER_MS, hosts?.roundTripTo(node)))),
+        (resolve) => (timer = setTimeout(resolve, distantTimeout(answerMs, hosts?.roundTripTo(node)))),
       ),
     ]);
     if (answer === undefined) throw new Error('no answer');

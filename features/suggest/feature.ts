@@ -17,7 +17,7 @@ import { hostFirewallSubsystem, hostFlowsSubsystem } from '../firewall/feature.t
 import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
 import { serversAt } from '../names/index.ts';
 import { multiHostSubsystem } from '../multi-host/feature.ts';
-import { collectObservedTimes, collectSeen, collectSuggestions } from './all-hosts.ts';
+import { collectObservedTimes, collectSeen, collectSuggestions, type Tolerance } from './all-hosts.ts';
 import { endNameSources, namesNow } from './end-names.ts';
 import { endsOfQuery, endsOfRequest, nameEnds } from './ends.ts';
 import { hostSuggestionFor } from './host.ts';
@@ -132,7 +132,10 @@ export const suggestionsSubsystem = defineSubsystem({
       suggestHostPolicy: ({ query }) => suggestForHost(inputs, query.seconds),
       getSuggestionCoverage: () => collectObservedTimes(inputs),
     };
-    return { routes, collectSeen: (seconds: number) => collectSeen(inputs, seconds) };
+    return {
+      routes,
+      collectSeen: (seconds: number, tolerance?: Tolerance) => collectSeen(inputs, seconds, tolerance),
+    };
   },
 });
 

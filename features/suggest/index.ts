@@ -6,7 +6,7 @@
  * observe/ records and stores them, with the other consumers of flows. `collectSuggestions` collects the records of all hosts,
  * and rejects if one of them does not answer.
  */
-export { collectSuggestions, type Seen } from './all-hosts.ts';
+export { collectSuggestions, type Seen, type Tolerance } from './all-hosts.ts';
 export { exactPeer, serviceId } from './peers.ts';
 export { suggestionsFor } from './suggestions.ts';
 export { type ObservationQuery } from './observations.ts';

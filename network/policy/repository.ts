@@ -15,6 +15,7 @@ import {
   Changes,
   describeError,
   Disposables,
+  ExtensionSlot,
   HostError,
   isSameJson,
   Listeners,
@@ -70,6 +71,8 @@ export class PolicyRepository {
   readonly #records: PendingOptions['records'];
   readonly #target: PolicyTarget;
   #state: PolicyState = { revision: FIRST_REVISION, rules: [] };
+  /** The state that the target has. During a change, it is ahead of `#state`. */
+  #applied: PolicyState | undefined;
   #queue: Promise<unknown> = Promise.resolve();
   readonly #changes = new Changes();
   readonly #log: Log | undefined;
@@ -102,6 +105,10 @@ export class PolicyRepository {
     [before: readonly Rule[], after: readonly Rule[], held: Disposables],
     Promise<void>
   >();
+  /** Called like `onCheck`, but also for a change with `force`. */
+  readonly onRequire = new Listeners<[before: readonly Rule[], after: readonly Rule[]], Promise<void>>();
+  /** Returns the rules that this host enforces in place of the stored ones, such as those without expired permissions. */
+  readonly narrowing = new ExtensionSlot<(rules: Rule[]) => Rule[]>('narrowing');
   /** Called directly before the target gets new rules. The change waits for the listeners, which never reject. */
   readonly onPrepare = new Listeners<[rules: readonly Rule[]], Promise<void>>();
   /** Called when the target has new rules. The change waits for the listeners, which never reject. */
@@ -147,7 +154,7 @@ export class PolicyRepository {
     this.#state = state;
     this.#meaning = meaning;
     this.#corrected = correctedRules(state.rules, meaning);
-    this.#target.apply(this.#state.rules, this.#state.revision);
+    this.#apply(this.#state);
   }
 
   /**
@@ -302,6 +309,20 @@ export class PolicyRepository {
     });
   }
 
+  /**
+   * Applies the revision in force again, because `narrowing` has another result. Stores nothing, and does not wait for
+   * queued changes, which may be waiting for etcd.
+   */
+  applyAgain(): void {
+    this.#apply(this.#applied ?? this.#state);
+  }
+
+  #apply(state: PolicyState): void {
+    const { rules, revision } = state;
+    this.#target.apply(this.narrowing.value?.(rules) ?? rules, revision);
+    this.#applied = state;
+  }
+
   /** Runs `work` after all changes that are queued already. */
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const result = this.#queue.then(work);
@@ -321,6 +342,7 @@ export class PolicyRepository {
       const { rules, ...planned } = plan(current.rules);
       await pauseIfMany(rules);
       ({ count } = planned);
+      await Promise.all(this.onRequire.emit(current.rules, rules));
       if (!force) await Promise.all(this.onCheck.emit(current.rules, rules, held));
       const next = { revision: current.revision + 1, rules };
       if (rollbackSeconds === undefined) return next;
@@ -333,13 +355,13 @@ export class PolicyRepository {
   async #changeWithoutCluster(step: Step): Promise<PolicyState> {
     const next = (await step(this.#state)) ?? this.#state;
     await Promise.all(this.onPrepare.emit(next.rules));
-    this.#target.apply(next.rules, next.revision);
+    this.#apply(next);
     try {
       await pauseIfMany(next.rules);
       await this.pending.follow(next);
       await this.#store(next);
     } catch (error) {
-      this.#target.apply(this.#state.rules, this.#state.revision);
+      this.#apply(this.#state);
       throw error;
     }
     await Promise.all(this.onApplied.emit());
@@ -365,7 +387,7 @@ export class PolicyRepository {
 
   async #enforce(state: PolicyState): Promise<void> {
     await Promise.all(this.onPrepare.emit(state.rules));
-    this.#target.apply(state.rules, state.revision);
+    this.#apply(state);
     await Promise.all(this.onApplied.emit());
     await this.#installWithCopy(state);
   }
@@ -459,7 +481,7 @@ export class PolicyRepository {
     if (this.pending.isOverdue(state)) return; // Its rollback is in progress.
     if (!isSameJson(state, this.#state)) {
       await Promise.all(this.onPrepare.emit(state.rules));
-      this.#target.apply(state.rules, state.revision);
+      this.#apply(state);
       this.#log?.info('applied the policy of the cluster', {
         revision: state.revision,
         rules: state.rules.length,

@@ -7,7 +7,7 @@ import { eventually } from '../../base/core/wait.test-support.ts';
 import type { AgentProcess } from './agent-process.ts';
 import { statusOf } from './api.ts';
 import { addressOf, IMAGE, importLabImage } from './containers.ts';
-import { isDropped, isNameRefused } from './denials.ts';
+import { cannotConnect, isDropped, isNameRefused } from './denials.ts';
 import { DRIVER } from './driver.ts';
 import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
@@ -94,7 +94,7 @@ test('the stack learns across a restart of the agent, and is enforced without a 
   assert.match(await host.weir('ps'), /^web +learning/m);
   await host.weir('protect', '--all', '--enforce', '--dry-run');
   await (agent as AgentProcess).stop();
-  await host.agent(await startWebhook(host));
+  agent = await host.agent(await startWebhook(host));
   assert.match(await host.weir('protect', '--all', '--enforce', '--yes'), /internet:8000\/tcp/);
   assert.deepEqual([...(await openEntries(host)).keys()], []);
   assert.match(await host.weir('ps'), /^web +restricted/m);
@@ -131,6 +131,45 @@ test('a renamed service is denied and reported, until the project has learned ag
   await host.weir('protect', 'shop', '--for', '1s', '--yes');
   await eventually(async () => assert.match(await host.weir('protect'), /^shop +enforced/m));
   await fetches(host, 'web', 'valkey', 'new.example');
+  await check(host);
+});
+
+test('the rules hold for running traffic while an upgrade replaces programs and maps', async (host) => {
+  const db = await addressOf(host, 'db', 'shop_default');
+  const policyMap = () => host.run(['stat', '-c', '%i', '/sys/fs/bpf/weir/maps/weir_policy']);
+  const former = await policyMap();
+  const done = new AbortController();
+  const repeat = async (probe: () => Promise<unknown>): Promise<void> => {
+    while (!done.signal.aborted) await probe();
+  };
+  const upgrade = async (): Promise<void> => {
+    await (agent as AgentProcess).stop();
+    agent = await host.agent(['--bpf-map-size', 'policy=30000']);
+  };
+  // The denied clients do not wait for each other, so that they also probe a short gap.
+  const leaks = `for i in $(seq 50); do curl -s -m 1 ${db}:81 & curl -s -m 1 ${ROUTER}:8000 & usleep 20000; done`;
+  await Promise.all([
+    repeat(() => host.runIn('web', 'curl', '-sSf', '-m', '30', db, '-H', 'Host: api.example', PUBLIC)),
+    repeat(async () => assert.equal((await host.attemptIn('web', 'sh', '-c', leaks)).stdout, '')),
+    upgrade().finally(() => done.abort()),
+  ]);
+  assert.notEqual(await policyMap(), former);
+  await check(host);
+});
+
+test('timed permissions are suspended while the agent is stopped', async (host) => {
+  const id = await entryId(host, `denied shop/db ${PUBLIC} 8000/tcp`);
+  await host.weir('review', '--allow', id, '--for', '1h');
+  await host.weir('protect', 'shop/valkey', '--for', '1h', '--yes');
+  await fetches(host, 'db', `${PUBLIC}:8000`);
+  await fetches(host, 'valkey', `${ROUTER}:8000`);
+  await (agent as AgentProcess).stop();
+  assert.ok(await cannotConnect(host, 'db', PUBLIC, 8000));
+  assert.ok(await cannotConnect(host, 'valkey', PUBLIC, 8000));
+  await fetches(host, 'valkey', `${ROUTER}:8000`);
+  agent = await host.agent();
+  for (const client of ['db', 'valkey']) await fetches(host, client, `${PUBLIC}:8000`);
+  await host.weir('review', '--undo', id);
   await check(host);
 });
 
