@@ -73,3 +73,13 @@ test('a request inside TLS has https, its secrets and mismatches, and the reason
     'HTTP/1.1 503 0ms (GET https://web/public/a); secret key; header x-a does not match; Reason: bad certificate',
   );
 });
+
+test('a request that no rule allows has the labels of weir protect of the side that denies it', () => {
+  const names = { ...sampleNames, defaultDeny: (identity: number) => ['a=b', `weir:protect=${identity}`] };
+  const flowOf = (change: Partial<RequestEvent>) =>
+    requestFlow(sampleRequest({ rule: 0, verdict: 'denied', ...change }), names);
+  const [egress, ingress] = [flowOf({ direction: 'egress' }), flowOf({ direction: 'ingress' })];
+  assert.deepEqual(egress.ruleLabels, [`weir:protect=${egress.source.identity}`]);
+  assert.deepEqual(ingress.ruleLabels, [`weir:protect=${ingress.destination.identity}`]);
+  assert.deepEqual(flowOf({ verdict: 'allowed' }).ruleLabels, []);
+});

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { usedRequestKinds } from '../requests/kinds.ts';
-import { rejects, rule } from './invalid-policy.test-support.ts';
+import { assertRefused, rejects, rule } from './invalid-policy.test-support.ts';
 import { parsePolicy } from './parse.ts';
 
 const TCP = [{ port: '80', protocol: 'TCP' }];
@@ -113,3 +113,15 @@ rejects([
   { name: 'unknown request', text: kafka({ apiKey: 'fetsh' }), says: 'did you mean "fetch"?' },
   { name: 'pattern as topic', text: kafka({ topic: 'a*' }), says: 'write the exact name' },
 ]);
+
+test('refuses otherProtocols without serverNames, and beside rules or a TLS context', () => {
+  const [serverNames, tls] = [['a.io'], { secret: { name: 'a' } }];
+  const misplaced = [
+    {},
+    { serverNames, rules: { http: [{}] } },
+    { serverNames, terminatingTLS: tls },
+    { serverNames, originatingTLS: tls },
+  ];
+  for (const fields of misplaced)
+    assertRefused({ [on80({ ...fields, otherProtocols: true })]: 'needs serverNames' });
+});
