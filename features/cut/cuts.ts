@@ -117,7 +117,7 @@ export class Cuts {
     // The rule selects a container only when its name has become part of its identity.
     await policyLabels.follow(cutRules(names));
     endConnections(names);
-    // The report already says if Docker does not answer. Containers of other hosts have no ID here.
+    // The report already shows if Docker does not answer. Containers of other hosts have no ID here.
     const [report, ofDocker] = await Promise.all([ps.listHere(), existing().catch(() => [])]);
     await formerNames.update([...connected().filter(({ id }) => id !== ''), ...ofDocker]);
     return report;

@@ -35,7 +35,7 @@ test('a new entry goes to the webhooks once, and into a file that weir cleanup r
     notifier: { send: (entry: object) => sent.push(entry) },
   } as never);
   site.connect(DB_OUT, DB_OUT);
-  const [entry] = site.protector.entries.list();
+  const [entry] = (await site.entries()).values();
   assert.deepEqual(sent, [{ kind: 'denied', id: entry?.id, text: 'shop/db -> 203.0.113.9 443/tcp' }]);
   await review.close?.();
   assert.deepEqual(

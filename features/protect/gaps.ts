@@ -1,7 +1,8 @@
 /** Finds the containers for which the rules of `weir protect` do not hold, such as one that a redeploy has put on a bridge. */
 import { type api, UserError } from '../../base/core/index.ts';
 import { NAME_LABEL } from '../../base/identity/index.ts';
-import { labelValues, PROJECT_LABEL, type Rule, SERVICE_LABELS } from '../../policy/index.ts';
+import { PROJECT_LABEL, type Rule, SERVICE_LABELS } from '../../policy/index.ts';
+import { cutNames } from '../ps/index.ts';
 import {
   DIRECTIONS,
   findScope,
@@ -83,7 +84,7 @@ export function requireKept(own: readonly Rule[], cluster: { rules: readonly Rul
     ...readProtection(rules).scopes.flatMap(({ state, until, selector }) =>
       state === 'enforced' || until ? selectorName(selector) : [],
     ),
-    ...rules.flatMap(({ labels = [] }) => labelValues(labels, 'weir:cut')).map((name) => `${name} (cut)`),
+    ...cutNames(rules).map((name) => `${name} (cut)`),
   ];
   const kept = closed(cluster?.rules ?? own);
   const lost = closed(own).filter((name) => !kept.includes(name));

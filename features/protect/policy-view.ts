@@ -8,7 +8,6 @@ import {
   type CompiledRule,
   type Direction,
   isProtectRule,
-  labelValues,
   type PolicyContext,
   type Rule,
   RuleIndex,
@@ -17,6 +16,7 @@ import {
   type TraceResult,
   withDeniedNames,
 } from '../../policy/index.ts';
+import { cutNames } from '../ps/index.ts';
 import { groupBy, type Line, listKey, type Member, type Protection, type Selector } from './protection.ts';
 import { readProtection } from './stored-rules.ts';
 
@@ -65,7 +65,7 @@ export class PolicyView {
         enforces[direction] &&
         (rule.layer ?? rule.addition) === undefined &&
         !isProtectRule(rule) &&
-        labelValues(rule.labels ?? [], 'weir:cut').length === 0,
+        cutNames([rule]).length === 0,
     );
   }
 

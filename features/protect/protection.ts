@@ -95,6 +95,7 @@ export function lineKey(line: Line): string {
   return `${listKey(line)} ${line.entry}`;
 }
 
+/** Works like `Map.groupBy`, which Node.js 20 lacks. */
 export function groupBy<Item>(items: Iterable<Item>, keyOf: (item: Item) => string): Map<string, Item[]> {
   const groups = new Map<string, Item[]>();
   for (const item of items) {

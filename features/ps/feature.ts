@@ -1,4 +1,4 @@
-/** Connects `weir ps`, which says how each running container is protected, to the agent. */
+/** Connects `weir ps`, which shows how each running container is protected, to the agent. */
 import { ExtensionSlot, isSensitivePath, remembering, resolvePath } from '../../base/core/index.ts';
 import { apiSocket, defineSubsystem, type Feature } from '../../base/feature/index.ts';
 import { questionsSubsystem } from '../../cluster/feature.ts';

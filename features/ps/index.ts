@@ -1,7 +1,7 @@
 /**
- * Says how each running container is protected. It changes nothing.
+ * Reports how each running container is protected. It changes nothing.
  *
- * Guarantee: a direction is `restricted` or `cut` only if the entries of the policy map say so, and the container has no
+ * Guarantee: a direction is `restricted` or `cut` only if the entries of the policy map restrict it, and the container has no
  * way around them. What cannot be checked is `unknown`.
  */
 export { CUT_LABEL, cutNames } from './cut-names.ts';

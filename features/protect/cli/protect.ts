@@ -37,7 +37,10 @@ const MODES = ['enforce', 'off', 'remove', 'for', 'list', 'export'];
 function toRequest(names: string[], options: Options): api.ProtectionRequest {
   const { all = false, enforce, off, remove: entries, for: seconds, since } = options;
   if (all === names.length > 0)
-    throw usage('name projects or containers, or pass --all', 'write one of both, as in weir protect shop');
+    throw usage(
+      'name projects or containers, or pass --all',
+      'write one of the two, as in weir protect shop',
+    );
   if (since !== undefined && !enforce) throw usage('--since needs --enforce');
   const targets = all ? { all } : { names };
   if (enforce) return { action: 'enforce', ...targets, ...(since && { sinceSeconds: since }) };

@@ -1,6 +1,7 @@
 /** Formats the states, rules and changes of `weir protect` and `weir review` for people. */
 import { durationText, printable, table } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
+import { forShell, literal, serviceWithLabels } from '../../suggest/cli.ts';
 
 /** Returns the distance of a time from now, such as `3h 20m`. */
 export function distanceText(time: string): string {
@@ -85,7 +86,7 @@ export function behindText({ behind, revision }: api.ProtectionChange): string {
     : `Warning: earlier rules may still apply on ${behind.join(', ')}: run \`weir policy wait ${revision}\`\n`;
 }
 
-/** Returns a Compose file for each project, and flags for the other containers. JSON's strings are valid in YAML. */
+/** Returns a Compose file for each project, and flags for the other containers. */
 export function labelsText({ containers }: api.ProtectionExport): string {
   const services = containers.filter(({ isService }) => isService);
   const files = Array.from(new Set(services.map(({ project }) => project)), (project) => [
@@ -93,15 +94,14 @@ export function labelsText({ containers }: api.ProtectionExport): string {
     'services:',
     ...services
       .filter((each) => each.project === project)
-      .flatMap(({ name, labels }) => [
-        `  ${JSON.stringify(name)}:`,
-        '    labels:',
-        ...Object.entries(labels).map(
-          ([key, value]) => `      ${key}: ${JSON.stringify(value.split('$').join('$$'))}`,
+      .flatMap(({ name, labels }) =>
+        serviceWithLabels(
+          name,
+          Object.fromEntries(Object.entries(labels).map(([key, value]) => [key, literal(value)])),
         ),
-      ]),
+      ),
   ]);
-  const flag = ([key, value]: [string, string]): string => `-l ${key}='${value.replaceAll("'", "'\\''")}'`;
+  const flag = ([key, value]: [string, string]): string => `-l ${key}=${forShell(value)}`;
   const others = containers
     .filter(({ isService }) => !isService)
     .map(({ name, labels }) =>

@@ -1,6 +1,6 @@
 /** Describes the difference between two revisions of the policy for people: which rules have changed, and in which lines. */
 import { type api, isSameJson } from '../../../base/core/index.ts';
-import type { Rule } from '../../../policy/index.ts';
+import { isProtectRule, type Rule } from '../../../policy/index.ts';
 import { byLabels } from '../difference.ts';
 
 /** A summary has only a few short names, because 100 of them are read and written together. */
@@ -44,10 +44,8 @@ export function changeSummary(before: readonly Rule[], after: readonly Rule[]): 
 }
 
 /** Returns the entries of a rule of `weir protect`, which lists them in its description; none for other rules. */
-function entryLines({ labels = [], description = '' }: Rule): string[] {
-  return labels.some((label) => label.startsWith('weir:protect='))
-    ? description.split('\n').filter(Boolean)
-    : [];
+function entryLines(rule: Rule): string[] {
+  return isProtectRule(rule) ? (rule.description ?? '').split('\n').filter(Boolean) : [];
 }
 
 /** Returns a line for each field of a rule, and for each item of its lists. */
