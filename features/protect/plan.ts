@@ -253,7 +253,8 @@ function additions(
       const isOpen = ({ entry }: Line): boolean =>
         !decided.has(entry) &&
         !(isInternet(entry) && decided.has(INTERNET)) &&
-        !denied.has(entry.replace(/:53\/udp$/, ''));
+        // A connection counts for all names at its address, so a denied name would return with the port of another one.
+        !denied.has(isDnsEntry(entry) ? splitItem(entry).peer : entry.replace(/:53\/udp$/, ''));
       const seen = (byService.get(key) ?? []).filter((line) => line.direction === direction && isOpen(line));
       // A scanner finds a published port within minutes, so learning again must not leave it open.
       const wasEnforced = view

@@ -72,8 +72,8 @@ test('a new connection that the user denies ends at once, and is not learned', a
   const unwanted = ['shop/web ads.example 443', DB_OUT, DB_WEB];
   site.expect([WEB_API, ...unwanted]);
   for (const each of unwanted) await site.decide('deny', `new ${each}/tcp`);
-  site.expect([WEB_API], unwanted);
-  await site.protect('enforce');
+  site.expect([WEB_API, 'shop/web ads.example 22'], unwanted);
+  assert.doesNotMatch(JSON.stringify((await site.protect('enforce')).added), /ads/);
   site.expect([WEB_API], unwanted);
   assert.deepEqual(await site.open(), []);
 });
