@@ -10,7 +10,7 @@ import { exampleName, selectsName } from '../resolve/dns-name.ts';
 import type { HttpRule, SecretName } from '../rule.ts';
 import { SECRET_PORT, secretNames } from '../secret-target.ts';
 import { type Denials, denialsOfName, hasRequest } from './denials.ts';
-import type { Clause, HttpFilter, NameClause, TlsFilter } from './filter.ts';
+import type { Clause, HttpFilter, NameClause, RequestFilter, TlsFilter } from './filter.ts';
 
 /** In `serverNames`, this reserved name stands for a handshake without a server name. */
 export const NO_SNI = 'no-sni.invalid';
@@ -127,7 +127,8 @@ export function passthroughFilter({ layers, denied }: TlsFilter): TlsFilter {
  * Removes the clauses for `NO_SNI` where a client could get around a rule by omitting the name: if the filter intercepts
  * a name, or refuses other traffic that has none.
  */
-export function withoutUnsafeNoSni(filter: TlsFilter): TlsFilter {
+export function withoutUnsafeNoSni(filter: RequestFilter | undefined): RequestFilter | undefined {
+  if (filter?.kind !== 'tls') return filter;
   if (passesOtherProtocols(filter) && interceptedPatterns(filter).length === 0) return filter;
   return { ...filter, layers: filter.layers.map((layer) => layer.filter(({ match }) => match !== NO_SNI)) };
 }

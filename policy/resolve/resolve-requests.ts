@@ -274,7 +274,7 @@ class Allows {
       const secretPort = ofSecret?.ports[0]?.port ?? SECRET_PORT;
       const label = { ...this.#secrets, ...(secretPort !== SECRET_PORT && { secretPort }) };
       const all = withDenials(ofSecret === undefined ? filter : withSecrets(filter, label), denials, port);
-      const whole = all?.kind === 'tls' ? withoutUnsafeNoSni(all) : all;
+      const whole = withoutUnsafeNoSni(all);
       const isLearning = whole?.kind === 'tls' && named.some((allow) => allow.isLearning);
       this.#filters.set(key, isLearning ? { ...whole, isLearning } : whole);
     }
