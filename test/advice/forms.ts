@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { api } from '../../base/core/index.ts';
 // past the index: these functions are internal to their commands, and the page has no index
-import { ALL_LOOKUPS, internetRanges, NOTHING } from '../../features/protect/entries.ts';
+import { ALL_LOOKUPS, NOTHING } from '../../features/protect/entries.ts';
 import { PolicyView } from '../../features/protect/policy-view.ts';
 import type { Protection } from '../../features/protect/protection.ts';
 import { findChoices } from '../../features/protect/review/choices.ts';
@@ -25,7 +25,7 @@ export interface Form {
 }
 
 const SELECTOR = { 'weir:name': 'job' };
-const SURROUNDINGS = { hasLabels: true, checksServerNames: true, internet: internetRanges([]) };
+const SURROUNDINGS = { hasLabels: true, checksServerNames: true };
 
 const byLabel: Form['closed'] = (direction) => ({ labels: [`container:weir.${direction}=none`], rules: [] });
 const asSandbox: Form['closed'] = (direction) => ({
