@@ -22,6 +22,7 @@ import { dockerFeature } from '../driver/feature.ts';
 import { dockerSettings } from '../driver/settings.ts';
 import { adoptFeature } from '../features/adopt/feature.ts';
 import { blockFeature } from '../features/block/feature.ts';
+import { bridgesFeature } from '../features/bridges/feature.ts';
 import { cniFeature } from '../features/cni/feature.ts';
 import { cutFeature } from '../features/cut/feature.ts';
 import { firewallFeature } from '../features/firewall/feature.ts';
@@ -63,6 +64,7 @@ export const FEATURES: readonly Feature<AgentConfig>[] = [
   kubernetesFeature,
   meshFeature,
   notifyFeature,
+  bridgesFeature,
   traceFeature,
   psFeature,
   cutFeature,

@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import { describeError, isListening, UserError } from '../base/core/index.ts';
 import { BLOCK_FOLDER, loadAtBoot, StoredLists } from '../features/block/index.ts';
+import { gateAtBoot } from '../features/bridges/index.ts';
 import { savedContent, FirewallTable, readSaved, type SavedFirewall } from '../features/firewall/index.ts';
 import { loadConfig } from './config/config.ts';
 import { type AgentConfig, SETTINGS } from './config/settings.ts';
@@ -12,7 +13,7 @@ import { type AgentConfig, SETTINGS } from './config/settings.ts';
 const USAGE = `Usage: weir firewall-table load|remove [options of weir agent]
 
 Loads the table of the host firewall as the agent has last saved it, or removes it until the agent starts.
-After a boot, load also puts the block lists into force.`;
+After a boot, load also puts the block lists into force, and makes containers on Docker's bridges wait for their rules.`;
 
 type Folders = Pick<AgentConfig, 'stateDir' | 'runDir' | 'bpffs'>;
 
@@ -63,6 +64,9 @@ async function run([action = '', ...argv]: string[]): Promise<string | undefined
   if (action === 'remove') return writeTable(folders, undefined);
   // report a failure of the firewall here, so that the block lists are still loaded
   await report(async () => writeTable(folders, readSaved(folders.stateDir)));
+  await report(async () =>
+    gateAtBoot(folders) ? "new containers on Docker's bridges wait for the agent" : undefined,
+  );
   return loadBlockLists(folders);
 }
 

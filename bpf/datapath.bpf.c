@@ -15,6 +15,8 @@
  * turn a drop reason into an event and a counter.
  */
 #include "lib/overlay/arrival.h"
+#include "lib/bridge/fast.h"
+#include "lib/bridge/port.h"
 #include "lib/container.h"
 #include "lib/connection/fast.h"
 #include "lib/l7/connector.h"
@@ -28,13 +30,33 @@
 
 char _license[] SEC("license") = "Dual BSD/GPL";
 
+/*
+ * Drops a container's packet. The agent gets a copy of a denied DNS query, and the sender may get an error. Returns the tc
+ * action.
+ */
+static __always_inline int container_refuse(struct __sk_buff *skb, struct context *context, int reason)
+{
+	const bool is_query =
+		is_policy_drop(reason) && context->outcome.direction == DIRECTION_EGRESS && is_dns(&context->packet);
+
+	if (is_query)
+		query_copy(skb);
+	drop(skb, context->outcome.direction, reason);
+	if (is_query && (context->source.flags & ENDPOINT_NO_RESOLVER))
+		return dns_deny(skb) ? TC_ACT_SHOT : context->outcome.action;
+	if (tcp_reset_is_due(context, reason))
+		tcp_reset_reply(skb);
+	else
+		icmp_error_reply(skb, reason);
+	return context->outcome.action ? context->outcome.action : TC_ACT_SHOT;
+}
+
 /* Host side of a veth pair, ingress: packets from a container. */
 SEC("tc")
 int from_container(struct __sk_buff *skb)
 {
 	struct context *context;
 	int action, reason;
-	bool is_query;
 
 	/* The kernel must complete a checksum that could overwrite a header (lib/policy/checksum-guard.h). */
 	if (!is_of_ip_socket(skb) && checksum_detour(skb))
@@ -46,20 +68,46 @@ int from_container(struct __sk_buff *skb)
 	if (!context)
 		return drop(skb, DIRECTION_EGRESS, DROP_NO_CONFIGURATION);
 	reason = container_frame(skb, context);
+	return reason ? container_refuse(skb, context, reason) : context->outcome.action;
+}
+
+/* A port of one of Docker's bridges, ingress: frames from a container. Other tc programs get the admitted ones too. */
+SEC("tc")
+int from_bridged(struct __sk_buff *skb)
+{
+	struct context *context;
+	int reason;
+
+	if (!is_of_ip_socket(skb) && checksum_detour(skb))
+		return TC_ACT_REDIRECT;
+	if (bridged_fast_send(skb))
+		return TC_ACT_UNSPEC;
+	context = context_begin(skb, DIRECTION_EGRESS);
+	if (!context)
+		return drop(skb, DIRECTION_EGRESS, DROP_NO_CONFIGURATION);
+	reason = port_send(skb, context);
 	if (!reason)
 		return context->outcome.action;
-	/* The packet is dropped. The agent gets a copy of a denied DNS query, and the sender may get an error. */
-	is_query = is_policy_drop(reason) && context->outcome.direction == DIRECTION_EGRESS && is_dns(&context->packet);
-	if (is_query)
-		query_copy(skb);
-	drop(skb, context->outcome.direction, reason);
-	if (is_query && (context->source.flags & ENDPOINT_NO_RESOLVER))
-		return dns_deny(skb) ? TC_ACT_SHOT : context->outcome.action;
-	if (tcp_reset_is_due(context, reason))
-		tcp_reset_reply(skb);
-	else
-		icmp_error_reply(skb, reason);
-	return context->outcome.action ? context->outcome.action : TC_ACT_SHOT;
+	context->outcome.action = TC_ACT_SHOT;
+	/* The frame was not for this device, but an error in its place is for the container. */
+	bpf_skb_change_type(skb, PACKET_HOST);
+	return container_refuse(skb, context, reason);
+}
+
+/* A port of one of Docker's bridges, egress: frames for a container. */
+SEC("tc")
+int to_bridged(struct __sk_buff *skb)
+{
+	struct context *context;
+	int reason;
+
+	if (bridged_fast_receive(skb))
+		return TC_ACT_UNSPEC;
+	context = context_begin(skb, DIRECTION_INGRESS);
+	if (!context)
+		return drop(skb, DIRECTION_INGRESS, DROP_NO_CONFIGURATION);
+	reason = port_receive(skb, context);
+	return reason ? drop(skb, context->outcome.direction, reason) : context->outcome.action;
 }
 
 /*
@@ -168,7 +216,7 @@ int from_l7(struct __sk_buff *skb)
 	/* The proxy only uses TCP. Other packets are from the network stack of its namespace. */
 	if (!context || parse(skb) || context->packet.tuple.protocol != IPPROTO_TCP)
 		return TC_ACT_SHOT;
-	reason = proxy_send(skb, context);
+	reason = proxy_is_bridged() ? bridged_proxy_send(skb, context) : proxy_send(skb, context);
 	if (!reason)
 		return context->outcome.action;
 	drop(skb, context->outcome.direction, reason);

@@ -21,6 +21,8 @@
 EXPORT(struct, config);
 EXPORT(struct, endpoint);
 EXPORT(struct, device);
+EXPORT(struct, bridges);
+EXPORT(struct, port_key);
 EXPORT(struct, claim_key);
 EXPORT(struct, claim);
 EXPORT(struct, ipcache_key);
@@ -66,6 +68,7 @@ EXPORT(struct, block_key);
 EXPORT(struct, block_entry);
 EXPORT(struct, block_rule);
 EXPORT(enum, block_flag);
+EXPORT(enum, bridge_phase);
 EXPORT(enum, drop_reason);
 EXPORT(enum, config_flag);
 EXPORT(enum, trace_level);

@@ -142,6 +142,47 @@ export function encodeDevice(value: Device, bytes: Buffer = Buffer.alloc(120), a
   return bytes;
 }
 
+/** struct bridges */
+export interface Bridges {
+  relayCommand: string;
+  proxyMac: string;
+  phase: number;
+}
+export const bridgesSize = 24;
+export const bridgesOffset = { relayCommand: 0, proxyMac: 16, phase: 22 } as const;
+export function decodeBridges(bytes: Buffer, at = 0): Bridges {
+  return {
+    relayCommand: readText(bytes, at, 16),
+    proxyMac: readMac(bytes, at + 16),
+    phase: bytes.readUInt8(at + 22),
+  };
+}
+export function encodeBridges(value: Bridges, bytes: Buffer = Buffer.alloc(24), at = 0): Buffer {
+  bytes.fill(0, at, at + 16).write(value.relayCommand, at, 16, 'latin1');
+  writeMac(bytes, value.proxyMac, at + 16);
+  bytes.writeUInt8(value.phase, at + 22);
+  return bytes;
+}
+
+/** struct port_key */
+export interface PortKey {
+  mac: string;
+  network: number;
+}
+export const portKeySize = 8;
+export const portKeyOffset = { mac: 0, network: 6 } as const;
+export function decodePortKey(bytes: Buffer, at = 0): PortKey {
+  return {
+    mac: readMac(bytes, at),
+    network: bytes.readUInt16LE(at + 6),
+  };
+}
+export function encodePortKey(value: PortKey, bytes: Buffer = Buffer.alloc(8), at = 0): Buffer {
+  writeMac(bytes, value.mac, at);
+  bytes.writeUInt16LE(value.network, at + 6);
+  return bytes;
+}
+
 /** struct claim_key */
 export interface ClaimKey {
   prefixLength: number;
@@ -1402,6 +1443,13 @@ export const BlockFlag = {
   BLOCK_OPAQUE: 8,
 } as const;
 
+/** enum bridge_phase */
+export const BridgePhase = {
+  PHASE_ENFORCING: 0,
+  PHASE_PASSING: 1,
+  PHASE_ADOPTING: 2,
+} as const;
+
 /** enum drop_reason */
 export const DropReason = {
   DROP_NONE: 0,
@@ -1503,6 +1551,7 @@ export const EndpointFlag = {
   ENDPOINT_NO_RESOLVER: 64,
   ENDPOINT_POD: 128,
   ENDPOINT_MESH: 256,
+  ENDPOINT_BRIDGED: 512,
 } as const;
 
 /** enum gateway_mode */
@@ -1606,6 +1655,7 @@ export const CtFlag = {
   CT_INITIATOR_HIGH: 1,
   CT_REPLIED: 2,
   CT_MOVED: 4,
+  CT_HIDDEN: 8,
   CT_RESET: 16,
   CT_SERVICE: 32,
   CT_AUDIT_SOURCE: 64,
@@ -1645,6 +1695,8 @@ export const StackTag = {
   STACK_UNWANTED: 1996488720,
   STACK_MARKED: 1996488721,
   STACK_DESKTOP: 1996488722,
+  STACK_FOR_NEIGHBOURS: 1996488723,
+  STACK_FOR_HOST_TOO: 1996488724,
 } as const;
 
 /** enum event_type */

@@ -4,7 +4,7 @@
  * - They let the host's own processes reach published ports and services. `connect` and `sendmsg` get the container's
  *   address as their destination, and `recvmsg` and `getpeername` show the original address again
  *   (lib/service/socket.h).
- * - For the sockets of containers, they record the process, so that a flow can name the command that has opened it
+ * - They record the process of each socket, so that a flow can name the command that has opened it
  *   (lib/process.h).
  *
  * They are an object of their own, so that weir's packet programs also work on a kernel that refuses these. The boolean

@@ -74,6 +74,8 @@ export {
   type Match,
   PEER_ANY,
   PEER_DNS,
+  PEER_HIDDEN,
+  PEER_OPEN,
   PEER_NETWORK,
   type PolicyEntry,
 } from './resolve/entry.ts';

@@ -9,6 +9,7 @@ import { hostSettings, type InputsOf, type SettingTable } from '../../base/featu
 import { clusterSettings } from '../../cluster/settings.ts';
 import { dockerSettings } from '../../driver/settings.ts';
 import { blockSettings } from '../../features/block/settings.ts';
+import { bridgeSettings } from '../../features/bridges/settings.ts';
 import { floatingSettings } from '../../features/floating/settings.ts';
 import { proxySettings } from '../../features/l7/settings.ts';
 import { meshAddressSettings } from '../../features/mesh/settings.ts';
@@ -23,6 +24,7 @@ export const ALL_SETTINGS = [
   clusterSettings,
   meshAddressSettings,
   dockerSettings,
+  bridgeSettings,
   proxySettings,
   authoritySettings,
   blockSettings,

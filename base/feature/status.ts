@@ -8,7 +8,7 @@ import type { api, Checks, Supervisor } from '../core/index.ts';
 
 /** Order of the lines of `weir status`. Other components follow. */
 const ORDER = `
-  node kvstore health docker datapath maps uplink firewall host-firewall services floating ipam endpoints policy requests monitor
+  node kvstore health docker bridges datapath maps uplink firewall host-firewall services floating ipam endpoints policy requests monitor
   ca secrets presets history upstream-proxy metrics audit-log flow-file encryption mesh`
   .trim()
   .split(/\s+/);

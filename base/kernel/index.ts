@@ -50,7 +50,7 @@ export {
 } from './firewall/connections.ts';
 export type { AddressAndPort, Among, TrackedConnection } from './firewall/connections.ts';
 export * as nft from './firewall/expressions.ts';
-export { type Counter, readCounters } from './firewall/nftables.ts';
+export { type Counter, GATE_TABLE, gateTables, readCounters } from './firewall/nftables.ts';
 export { type Bound, DYNAMIC_SIZE, INTERVAL_END, type NftSet } from './firewall/sets.ts';
 export { HeldTable, isHeldName } from './firewall/held-table.ts';
 export { isLargeSet } from './firewall/set-summary.ts';

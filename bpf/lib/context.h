@@ -203,6 +203,18 @@ struct context_delivery {
 };
 
 /*
+ * The packet at a port of one of Docker's bridges.
+ * Writers: bridge/; verdict.h loads `is_hidden` from the entry. Readers: these and decision.h.
+ */
+struct context_bridge {
+	__u32 container;    /* number of the port's container; 0 for a packet of the L7 proxy */
+	__u8 is_hidden;	    /* as CT_HIDDEN */
+	__u8 is_counted;    /* the sender's port has counted the packet */
+	__u8 is_adopting;   /* PHASE_ADOPTING */
+	__u8 has_group_mac; /* the frame is for a broadcast or multicast address */
+};
+
+/*
  * Values that would otherwise be on the BPF stack, which has only 512 bytes. They are not cleared: each has the data of
  * an earlier packet until the named file fills it.
  */
@@ -233,6 +245,7 @@ struct context {
 	struct context_service service;
 	struct context_l7 l7;
 	struct context_delivery delivery;
+	struct context_bridge bridge;
 	/* `context_reset` clears all members above this line, with one instruction for every 8 bytes, and none below. */
 	struct context_scratch scratch;
 	/* Writers: arrival.h, before `context_reset`, and overlay.h. Readers: overlay/ and relay.h. */

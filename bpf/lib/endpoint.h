@@ -24,7 +24,8 @@ enum endpoint_flag {
 	ENDPOINT_NO_RESOLVER = 64,
 	/* a pod of Kubernetes: the cluster's DNS server answers all names but those that end in ".weir" */
 	ENDPOINT_POD = 128,
-	ENDPOINT_MESH = 256, /* its network is visible to other clusters */
+	ENDPOINT_MESH = 256,	/* its network is visible to other clusters */
+	ENDPOINT_BRIDGED = 512, /* its device is a port of one of Docker's bridges (bridge/port.h) */
 };
 
 struct endpoint {

@@ -43,6 +43,8 @@ import { mapSizesOfHost } from './map-sizes.ts';
 export type ProgramName =
   | 'from_container'
   | 'to_container'
+  | 'from_bridged'
+  | 'to_bridged'
   | 'from_overlay'
   | 'to_overlay'
   | 'from_wireguard'
@@ -61,10 +63,12 @@ export type UplinkProgram = 'from_uplink' | 'from_tunnel' | 'from_loopback';
 const UPLINK_PROGRAMS: readonly ProgramName[] = ['from_uplink', 'from_tunnel', 'from_loopback'];
 
 /**
- * Programs for L7 rules, for clusters and for uplinks that are tunnels. Many hosts never need them, so the kernel
- * verifies them at first use and not at each start.
+ * Programs for Docker's bridges, for L7 rules, for clusters and for uplinks that are tunnels. Many hosts never need them,
+ * so the kernel verifies them at first use and not at each start.
  */
 const DEFERRED: readonly ProgramName[] = [
+  'from_bridged',
+  'to_bridged',
   'from_l7',
   'to_connector',
   'from_overlay',

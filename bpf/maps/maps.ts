@@ -42,6 +42,7 @@ export const MAPS = [
   ],
   ...['weir_request', 'weir_released', 'weir_former', 'weir_slot', 'weir_process', 'weir_answers'],
   ...['weir_claim', 'weir_holder', 'weir_checksum'],
+  ...['weir_bridges', 'weir_bridged', 'weir_port', 'weir_published'],
   ...['weir_traffic', 'weir_turn', 'weir_edge_share'],
 ] as const;
 
@@ -110,6 +111,8 @@ const nameEntry = codec(layout.nameEntrySize, layout.encodeNameEntry, layout.dec
 const nodeMac = codec(layout.nodeMacSize, layout.encodeNodeMac, layout.decodeNodeMac);
 const endpoint = codec(layout.endpointSize, layout.encodeEndpoint, layout.decodeEndpoint);
 const ipcacheEntry = codec(layout.ipcacheEntrySize, layout.encodeIpcacheEntry, layout.decodeIpcacheEntry);
+const bridges = codec(layout.bridgesSize, layout.encodeBridges, layout.decodeBridges);
+const portKey = codec(layout.portKeySize, layout.encodePortKey, layout.decodePortKey);
 const claimKey = codec(layout.claimKeySize, layout.encodeClaimKey, layout.decodeClaimKey);
 const claim = codec(layout.claimSize, layout.encodeClaim, layout.decodeClaim);
 const wireguard = codec(layout.wireguardSize, layout.encodeWireguard, layout.decodeWireguard);
@@ -134,6 +137,10 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
     config: typed('weir_config', number32, codec(l.configSize, l.encodeConfig, l.decodeConfig)),
     device: typed('weir_device', number32, codec(l.deviceSize, l.encodeDevice, l.decodeDevice), startEpoch),
     endpoint: typed('weir_endpoint', address, endpoint, startEpoch),
+    bridges: typed('weir_bridges', number32, bridges),
+    bridged: typed('weir_bridged', address, endpoint, startEpoch),
+    port: typed('weir_port', portKey, number32),
+    published: typed('weir_published', serviceKey, service),
     claim: typed('weir_claim', claimKey, claim, startEpoch),
     holder: typed('weir_holder', address, number32),
     checksum: typed('weir_checksum', number32, number32),

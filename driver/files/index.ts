@@ -15,3 +15,10 @@ export type { DockerFolder } from './docker-folder.ts';
 export { DockerImageFiles } from './image-files.ts';
 export { checkDockerFiles } from './docker-files-check.ts';
 export { containerdFolder, dockerFolder } from './find-folders.ts';
+export {
+  BridgeDatabase,
+  type BridgeEndpoint,
+  type BridgeRecords,
+  type DockerBridge,
+  type DockerPort,
+} from './bridge-records.ts';

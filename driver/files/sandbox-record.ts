@@ -11,7 +11,7 @@ import { closeSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { isLoopbackServer } from '../../base/core/index.ts';
 
-const DATABASE = 'network/files/local-kv.db';
+export const DATABASE = 'network/files/local-kv.db';
 const RECORD = /"ID":"([0-9a-f]{12})[0-9a-f]{52}","Cid":"([0-9a-f]{64})"/g;
 /** The length of a match of RECORD. In it, "ID" is the sandbox's ID and "Cid" the container's. */
 const RECORD_BYTES = 144;

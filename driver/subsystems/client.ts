@@ -178,7 +178,7 @@ export function unprotected({
   config: NetworkConfig;
 }): string | undefined {
   if (config.policyLabels === 'off') return undefined;
-  const names = files.unprotected((id) => networks.find(id) !== undefined);
+  const names = files.unprotected((id) => networks.findAny(id) !== undefined);
   if (names.length === 0) return undefined;
   return `rules in labels do not apply on networks of other drivers: disconnect ${names.join(', ')} from them`;
 }

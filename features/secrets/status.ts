@@ -145,7 +145,7 @@ function findProblems(parts: Sources, owner: Owner, labels: Record<string, strin
 /** Warns about containers that have the label, but are on networks of other drivers, where no proxy adds secrets. */
 function foreignNetworks({ files, networks }: Sources): string[] {
   const names = files.unprotected(
-    (id) => networks.find(id) !== undefined,
+    (id) => networks.findAny(id) !== undefined,
     (key) => key === SECRETS_KEY,
   );
   return names.length === 0

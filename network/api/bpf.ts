@@ -26,7 +26,7 @@ import {
   type PolicyKey,
   PolicyVerdict,
 } from '../../bpf/index.ts';
-import { claimMode } from '../../policy/index.ts';
+import { claimMode, PEER_ANY, PEER_HIDDEN, PEER_NETWORK, PEER_OPEN } from '../../policy/index.ts';
 import { type Connection, type Datapath, prefixText } from '../datapath/index.ts';
 import { selectIdentity } from '../endpoint/index.ts';
 import { type EndpointSources, endpointViews } from './endpoint-views.ts';
@@ -40,7 +40,12 @@ const PROTOCOLS: Record<number, string> = {
   [SCTP]: 'SCTP',
 };
 /** The peer of policy entries that apply to all containers on a shared network. Peer 0 stands for any peer. */
-const PEER_NETWORK = 0xffff_ffff;
+const PEER_NAMES = new Map([
+  [PEER_ANY, 'any'],
+  [PEER_NETWORK, 'same-network'],
+  [PEER_OPEN, 'any-on-bridges'],
+  [PEER_HIDDEN, 'hidden-by-docker'],
+]);
 /** Length of a policy key before the port, in bits. */
 const BITS_BEFORE_PORT = 112;
 const FLAGS = { 'no-world': EndpointFlag.ENDPOINT_NO_WORLD, audit: EndpointFlag.ENDPOINT_AUDIT };
@@ -82,12 +87,7 @@ function policyEntry(
     identity: key.subject,
     direction: key.direction === PolicyDirection.DIRECTION_INGRESS ? 'ingress' : 'egress',
     peer,
-    peerName:
-      peer === 0
-        ? 'any'
-        : peer === PEER_NETWORK
-          ? 'same-network'
-          : labelsOf(peer).map(labelWithoutCredentials).join(' '),
+    peerName: PEER_NAMES.get(peer) ?? labelsOf(peer).map(labelWithoutCredentials).join(' '),
     protocol: protocolName(key.protocol),
     port: portText(key),
     verdict: entryVerdict(entry),

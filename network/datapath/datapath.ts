@@ -34,6 +34,7 @@ import { Conntrack } from './conntrack.ts';
 import type { DatapathOptions } from './options.ts';
 import { HostChanges } from './host-changes.ts';
 import { lockDatapath } from './lock.ts';
+import { BridgePorts } from './endpoint/bridge-ports.ts';
 import { EndpointDevices } from './endpoint/device.ts';
 import { EndpointTable } from './endpoint/table.ts';
 import type { Attachment, EndpointSpec, Owner } from './endpoint/table.ts';
@@ -165,7 +166,13 @@ export class Datapath {
       problems: this.problems,
     });
     const mtu = this.hosts.mtuOf.bind(this.hosts);
-    this.endpoints = new EndpointTable({ devices: this.#devices, maps, mtu, log });
+    this.endpoints = new EndpointTable({
+      devices: this.#devices,
+      ports: new BridgePorts({ netlink, object }),
+      maps,
+      mtu,
+      log,
+    });
     const limits = (this.connectionLimits = new ConnectionLimits({ object, endpoints: this.endpoints, log }));
     this.#sweeps = new ConnectionSweeps({ conntrack: this.conntrack, limits, supervisor, log });
     this.ports = this.#openPublishedPorts();

@@ -92,3 +92,5 @@ export { type LinkRoute, SandboxLink } from './endpoint/sandbox-link.ts';
 export { OVERLAY_DEVICE } from './overlay/overlay.ts';
 export { type DockerdSettings, DockerSettings } from './stack/docker-settings.ts';
 export { enableForwarding } from './endpoint/forwarding.ts';
+export { ADMITTED, type BridgePort, BridgePorts, releasePort } from './endpoint/bridge-ports.ts';
+export { randomMac } from './endpoint/table.ts';

@@ -265,7 +265,7 @@ export class ContainerRoutes {
 
   /** Whether the network with this name belongs to another driver. */
   #isForeign(name: string): boolean {
-    return this.#options.networks.groupOf(name) === undefined;
+    return !this.#options.networks.list().some((network) => network.name === name);
   }
 }
 

@@ -75,6 +75,8 @@ export interface Member {
   networks?: readonly string[];
   /** Set for a hook or a one-off container of Compose, which must not be a backend of a service. */
   isTask?: true;
+  /** Set on one of Docker's own bridges, where there are no services. */
+  isBridged?: true;
 }
 
 /**

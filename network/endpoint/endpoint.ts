@@ -12,7 +12,7 @@ import type { Attachment, EndpointSpec, Owner, PublishedPort } from '../datapath
 import type { Container } from './contract.ts';
 import type { EndpointRequest, Owned } from './requests.ts';
 
-export interface Endpoint extends Owned {
+export interface Endpoint extends Owned, Pick<EndpointSpec, 'port'> {
   /** Docker's endpoint id, which is new at every start of the container, or the key of another runtime. */
   key: string;
   networkId: string;
@@ -69,11 +69,16 @@ export function endpointAddresses({ ipv4, ipv6 }: Pick<Endpoint, 'ipv4' | 'ipv6'
   return [ipv4, ipv6].filter((address) => address !== undefined);
 }
 
+/** Whether an endpoint is on a weir network, and not on one of Docker's own bridges. */
+export function isOnWeirNetwork({ port }: Pick<Endpoint, 'port'>): boolean {
+  return port === undefined;
+}
+
 /** States in the API. */
 export type EndpointState = 'creating' | 'waiting-for-identity' | 'ready' | 'disconnecting' | 'restoring';
 
 /** A copy of an endpoint's data for other parts of the agent. */
-export interface EndpointView extends Owned {
+export interface EndpointView extends Owned, Pick<EndpointSpec, 'port'> {
   key: string;
   endpointId?: number;
   hostInterface?: string;
@@ -150,6 +155,7 @@ export function endpointView(endpoint: Endpoint, networkName: string): EndpointV
 function withOptionalFields(view: EndpointView, endpoint: Endpoint): EndpointView {
   const { runtime, attachment, state, routeProblem, problem = routeProblem } = endpoint;
   if (runtime !== undefined) view.runtime = runtime;
+  if (endpoint.port !== undefined) view.port = endpoint.port;
   if (attachment !== undefined) {
     view.endpointId = attachment.endpointId;
     view.hostInterface = attachment.hostInterface;
@@ -160,7 +166,7 @@ function withOptionalFields(view: EndpointView, endpoint: Endpoint): EndpointVie
 
 /** Returns what the datapath needs to create an endpoint, or to restore it with the same number. */
 export function endpointSpec(endpoint: Endpoint, network: EndpointSpec['network']): EndpointSpec {
-  const { key, mac, ipv4, ipv6, attachment } = endpoint;
+  const { key, mac, ipv4, ipv6, attachment, port } = endpoint;
   return {
     key,
     network,
@@ -168,6 +174,7 @@ export function endpointSpec(endpoint: Endpoint, network: EndpointSpec['network'
     ...(ipv4 !== undefined && { ipv4 }),
     ...(ipv6 !== undefined && { ipv6 }),
     ...(attachment !== undefined && { endpointId: attachment.endpointId }),
+    ...(port !== undefined && { port }),
   };
 }
 

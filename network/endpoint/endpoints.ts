@@ -38,6 +38,7 @@ import {
   endpointSpec,
   endpointState,
   endpointView,
+  isOnWeirNetwork,
 } from './endpoint.ts';
 import type { Networks } from './networks.ts';
 import { portsOn, PublishedPorts } from './published-ports.ts';
@@ -135,10 +136,10 @@ export class Endpoints {
           `endpoint ${endpointId.slice(0, 12)} already belongs to another container`,
         );
       }
-      const others = this.#table.members(sandbox).filter((member) => member !== endpoint);
+      const others = this.#routed(sandbox).filter((member) => member !== endpoint);
       const { attachment } = endpoint;
       if (attachment === undefined) throw new BugError('cannot join an endpoint without an interface');
-      return { attachment, routing: this.#routes.routingOf(endpoint, others) };
+      return { attachment, routing: endpoint.port ? [] : this.#routes.routingOf(endpoint, others) };
     });
   }
 
@@ -241,7 +242,7 @@ export class Endpoints {
 
   /** Completes the routes of a container that was started or connected to a network. */
   started(containerId: string): void {
-    this.#routes.complete(this.#table.ofContainer(containerId));
+    this.#routes.complete(this.#table.ofContainer(containerId).filter(isOnWeirNetwork));
   }
 
   /** Completes the routes of containers that are starting. Must be called after a change of links on this host. */
@@ -331,7 +332,7 @@ export class Endpoints {
   #views(endpoints: Endpoint[]): EndpointView[] {
     const { networks } = this.#options;
     return endpoints.map((each) =>
-      endpointView(each, networks.find(each.networkId)?.name ?? each.networkId.slice(0, 12)),
+      endpointView(each, networks.findAny(each.networkId)?.name ?? each.networkId.slice(0, 12)),
     );
   }
 
@@ -425,14 +426,16 @@ export class Endpoints {
     );
     const isNamed = this.#options.networks.get(endpoint.networkId).name !== undefined;
     if (endpoint.container === undefined || !isNamed) this.onWaiting.emit();
-    this.#routes.expect(endpoint);
+    if (isOnWeirNetwork(endpoint)) this.#routes.expect(endpoint);
     this.#reportOwner(endpoint);
   }
 
   #addToSandbox(endpoint: Endpoint, sandbox: string): void {
-    const others = this.#table.members(sandbox);
-    requireSpace(others);
-    this.#routes.update(others, endpoint);
+    if (isOnWeirNetwork(endpoint)) {
+      const others = this.#routed(sandbox);
+      requireSpace(others);
+      this.#routes.update(others, endpoint);
+    }
     this.#table.setSandbox(endpoint, sandbox);
     this.#table.touch(endpoint, 'joined');
   }
@@ -512,7 +515,7 @@ export class Endpoints {
 
   /** Tells the listeners, such as the address allocator, which container has an endpoint's addresses. */
   #reportOwner(endpoint: Endpoint): void {
-    if (endpoint.container === undefined) return;
+    if (endpoint.container === undefined || endpoint.port) return;
     const { id, name } = endpoint.container;
     for (const address of endpointAddresses(endpoint)) this.#options.onOwner?.(address, { id, name });
     this.onContainer.emit(endpoint, id);
@@ -524,12 +527,15 @@ export class Endpoints {
     await this.#sandboxLocks.run(sandbox, () => this.#sandboxes.update(this.#table.members(sandbox)));
   }
 
+  /** Returns a container's endpoints on weir networks. Docker sets the routes of those on its bridges. */
+  #routed(sandbox: string): Endpoint[] {
+    return this.#table.members(sandbox).filter(isOnWeirNetwork);
+  }
+
   /** Updates the routes of a container whose networks have changed. */
   async #updateRoutes(sandbox: string | undefined): Promise<void> {
     if (sandbox === undefined) return;
-    await this.#sandboxLocks.run(sandbox, () =>
-      Promise.resolve(this.#routes.update(this.#table.members(sandbox))),
-    );
+    await this.#sandboxLocks.run(sandbox, () => Promise.resolve(this.#routes.update(this.#routed(sandbox))));
   }
 
   async #removeEndpoint(endpoint: Endpoint): Promise<void> {

@@ -8,6 +8,9 @@
  *
  * Each network also belongs to a network group, whose containers reach each other without rules. A network normally has
  * a group of its own, and all networks with `weir.isolation=none` share one.
+ *
+ * While rules hold on Docker's own bridges, those have a name and a network group here too. They are no weir networks, so
+ * only `bridges`, `findAny`, `get` and `groupOf` return them.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -70,6 +73,7 @@ export const OWN_RUNTIME = 'weir';
 type NetworkRecord = Omit<Network, 'group'> & { space: number };
 
 const PREFIX = 'networks/';
+const BRIDGES = 'bridges/networks/';
 /** The network group that all networks with `weir.isolation=none` share. */
 const COMMON_GROUP = 1;
 const LAST_GROUP = 0xffff;
@@ -104,6 +108,7 @@ export class Networks {
   readonly #records: Records;
   readonly #now: () => number;
   readonly #byId = new Map<string, Network>();
+  readonly #bridges = new Map<string, Network>();
   /** When this process created or loaded each network. */
   readonly #since = new Map<string, number>();
   /** The names that Docker's networks could not get because another runtime's network has them, by network ID. */
@@ -121,6 +126,37 @@ export class Networks {
       const { space: group, ...network } = value as NetworkRecord;
       this.#install({ ...network, group });
     }
+    for (const { value } of await this.#records.list(BRIDGES))
+      this.#bridges.set((value as Network).id, value as Network);
+  }
+
+  /** Adds one of Docker's own bridges, unless it is known. Durable when it resolves. */
+  addBridge(
+    bridge: Pick<Network, 'id' | 'name' | 'internal' | 'pools' | 'gateway4' | 'gateway6'>,
+  ): Promise<void> {
+    return this.#locks.run(bridge.id, async () => {
+      if (this.#bridges.has(bridge.id)) return;
+      const network: Network = { ...bridge, group: this.#freeGroup(), isolation: 'network', ports: 'ignore' };
+      this.#bridges.set(network.id, network);
+      await this.#records.put(BRIDGES + network.id, network).catch((error: unknown) => {
+        this.#bridges.delete(network.id);
+        throw error;
+      });
+    });
+  }
+
+  async removeBridge(id: string): Promise<void> {
+    await this.#records.delete(BRIDGES + id);
+    this.#bridges.delete(id);
+  }
+
+  bridges(): Network[] {
+    return [...this.#bridges.values()];
+  }
+
+  /** Returns a network on which rules hold: one of weir, or one of `bridges`. */
+  findAny(id: string): Network | undefined {
+    return this.#byId.get(id) ?? this.#bridges.get(id);
   }
 
   /** Creates a network. Durable when it resolves. Does nothing if the id exists. */
@@ -191,7 +227,7 @@ export class Networks {
    * `weir network create NAME`.
    */
   get(id: string): Network {
-    const network = this.#byId.get(id);
+    const network = this.findAny(id);
     if (network !== undefined) return network;
     throw new UserError('NETWORK_UNKNOWN', `network ${id.slice(0, 12)} is not known to weir`, {
       hint: 'its state was lost; remove the network and create it again',
@@ -227,7 +263,7 @@ export class Networks {
 
   /** Returns the network group of the networks with this name; undefined if there is none. */
   groupOf(name: string): number | undefined {
-    return this.list().find((network) => network.name === name)?.group;
+    return [...this.list(), ...this.bridges()].find((network) => network.name === name)?.group;
   }
 
   /**
@@ -396,7 +432,7 @@ export class Networks {
    * the limit. Remove networks that are not in use.
    */
   #freeGroup(): number {
-    const taken = new Set(this.list().map((network) => network.group));
+    const taken = new Set([...this.list(), ...this.bridges()].map((network) => network.group));
     for (let group = COMMON_GROUP + 1; group <= LAST_GROUP; group++) if (!taken.has(group)) return group;
     throw new HostError('NETWORKS_EXHAUSTED', `this host already has ${MAX_NETWORKS} weir networks`);
   }

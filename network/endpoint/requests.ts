@@ -74,7 +74,7 @@ export interface EndpointAddresses {
   onLink6?: string;
 }
 
-export interface EndpointRequest extends Owned, Pick<EndpointSpec, 'peer'> {
+export interface EndpointRequest extends Owned, Pick<EndpointSpec, 'peer' | 'port'> {
   networkId: string;
   endpointId: string;
   addresses: EndpointAddresses;

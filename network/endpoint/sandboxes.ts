@@ -21,7 +21,7 @@ import {
 } from '../../policy/index.ts';
 import type { Owner } from '../datapath/index.ts';
 import type { Container, EndpointDatapath, IdentitySource, LabelFilter } from './contract.ts';
-import { type Endpoint, endpointAddresses } from './endpoint.ts';
+import { type Endpoint, endpointAddresses, isOnWeirNetwork } from './endpoint.ts';
 import type { Network, Networks } from './networks.ts';
 import { isOfDocker } from './requests.ts';
 import type { EndpointTable } from './table.ts';
@@ -75,17 +75,23 @@ export class Sandboxes {
       ...containerLabels,
       ...(this.#options.addressLabels?.(containerLabels, members.flatMap(endpointAddresses)) ?? []),
     ];
+    const ofWeir = networks.filter((_, at) => isOnWeirNetwork(members[at]!));
     // Containers of one network group reach each other without rules. On a network with enable_icc=false they must not,
     // so its group is left out.
-    const openGroups = networks
-      .filter((network) => network.isClosed !== true)
-      .map((network) => network.group);
+    const openGroups = ofWeir.filter((network) => network.isClosed !== true).map((network) => network.group);
     const shared = {
       groups: labels === undefined ? [] : [...new Set(openGroups)].sort((a, b) => a - b),
-      noWorld: networks.every((network) => network.internal),
-      ...(members.length > 1 && { isMultihomed: true as const }),
+      noWorld: ofWeir.every((network) => network.internal),
+      ...(ofWeir.length > 1 && { isMultihomed: true as const }),
     };
-    for (const member of members) await this.#updateOne(member, labels, shared);
+    // A port of a bridge leads only to that bridge, so a container can be on any number of them.
+    const noWorld = networks.every((network) => network.internal);
+    for (const [at, member] of members.entries())
+      await this.#updateOne(
+        member,
+        labels,
+        member.port ? { groups: [networks[at]!.group], noWorld } : shared,
+      );
   }
 
   /** Returns undefined while the container or the name of one of its networks is unknown. */

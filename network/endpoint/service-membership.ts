@@ -17,10 +17,13 @@ export interface ServiceMembershipOptions {
 /**
  * Wraps `services` so that Compose's hooks and the containers of `docker compose run` join without labels. They have
  * the labels of their Compose service, but must not become backends, and without labels no selector matches them.
+ * Containers on Docker's own bridges do not join at all.
  */
 export function withoutTasks(services: Membership): Membership {
   return {
-    join: (member) => services.join(member.isTask === true ? { ...member, labels: {} } : member),
+    join: async (member) => {
+      if (!member.isBridged) await services.join(member.isTask === true ? { ...member, labels: {} } : member);
+    },
     leave: (key) => services.leave(key),
   };
 }
@@ -36,7 +39,7 @@ export class ServiceMembership {
    * Adds an endpoint's container to its services. Does nothing if the container is unknown. Rejects with UserError if
    * its labels are wrong.
    */
-  async join({ key, networkId, container, ...addresses }: Endpoint): Promise<void> {
+  async join({ key, networkId, container, port, ...addresses }: Endpoint): Promise<void> {
     if (container === undefined) return;
     const { id: containerId, name: containerName, labels, networks, ignoredLabels, imageRules } = container;
     if (ignoredLabels !== undefined)
@@ -53,6 +56,7 @@ export class ServiceMembership {
       labels,
       networks,
       addresses: endpointAddresses(addresses),
+      ...(port && { isBridged: true }),
       ...(imageRules && { imageRules }),
       ...((container.hookOf !== undefined || container.isOneOff === true) && { isTask: true }),
     });

@@ -63,7 +63,7 @@ export function withSourceLabel(options: SourceLabelOptions, next: Membership): 
   return {
     join: async (member) => {
       try {
-        writeSources(options, member);
+        if (!member.isBridged) writeSources(options, member);
       } catch (error) {
         if (!claims.isRestoring) throw error;
         const facts = { container: member.containerName, reason: describeError(error) };

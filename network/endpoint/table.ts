@@ -18,6 +18,12 @@ import { macOfAddress } from './mac.ts';
 import type { EndpointRequest } from './requests.ts';
 
 const PREFIX = 'endpoints/';
+/** The endpoints on Docker's own bridges. Earlier versions do not read these records. */
+export const BRIDGED_PREFIX = 'bridges/endpoints/';
+
+function recordKey({ key, port }: Endpoint): string {
+  return (port ? BRIDGED_PREFIX : PREFIX) + key;
+}
 
 export class EndpointTable {
   readonly #records: Records;
@@ -40,7 +46,8 @@ export class EndpointTable {
   }
 
   async load(): Promise<void> {
-    for (const { value } of await this.#records.list(PREFIX)) {
+    const lists = await Promise.all([PREFIX, BRIDGED_PREFIX].map((prefix) => this.#records.list(prefix)));
+    for (const { value } of lists.flat()) {
       const record = value as EndpointRecord;
       // Records of older versions have no ports.
       this.#insert({ ...record, ports: record.ports ?? [], touchedAt: this.#now() });
@@ -143,6 +150,7 @@ export class EndpointTable {
     const endpoint: Endpoint = {
       key: endpointId,
       ...ownedBy(request),
+      ...(request.port && { port: request.port }),
       networkId,
       ...addresses,
       mac: mac ?? macOfAddress(own[0] ?? ''),
@@ -166,11 +174,11 @@ export class EndpointTable {
   }
 
   persist(endpoint: Endpoint): Promise<unknown> {
-    return this.#records.put(PREFIX + endpoint.key, endpointRecord(endpoint));
+    return this.#records.put(recordKey(endpoint), endpointRecord(endpoint));
   }
 
   async forget(endpoint: Endpoint): Promise<void> {
-    await this.#records.delete(PREFIX + endpoint.key);
+    await this.#records.delete(recordKey(endpoint));
     this.#remove(endpoint.key);
   }
 

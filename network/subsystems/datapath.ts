@@ -91,6 +91,7 @@ export const datapathSubsystem = defineSubsystem({
           isClosed: (name) => networks.isClosed(name),
           isSpanned: (name) => networks.isSpanned(name),
           isMesh: (name) => networks.isMesh(name),
+          isBridge: (name) => networks.bridges().some((bridge) => bridge.name === name),
           cluster: () => meshSettings?.self?.name,
         },
         declaredRules: (labels) => policyLabels.rulesOf(labels),

@@ -28,6 +28,9 @@ export const PEER_NETWORK = 0xffff_ffff;
 export const PEER_WORLD = 2;
 /** An entry for this peer means that the agent handles the subject's DNS queries. Same as in bpf/lib/policy/policy.h. */
 export const PEER_DNS = 0xffff_fffe;
+/** The peers of the entries that only Docker's bridges use (bridges.ts). */
+export const PEER_OPEN = 0xffff_fffd;
+export const PEER_HIDDEN = 0xffff_fffc;
 
 export const DNS_PORT = 53;
 export const DNS_PROTOCOLS: readonly number[] = [TCP, UDP];

@@ -60,6 +60,8 @@ export interface PolicyContext {
   isSpanned?(network: string): boolean;
   /** Whether this cluster's network with this name is visible to other clusters. */
   isMesh?(network: string): boolean;
+  /** Whether the network is one of Docker's own bridges. */
+  isBridge?(network: string): boolean;
   /** Returns the name of this cluster in a mesh. */
   cluster?(): string | undefined;
 }

@@ -19,6 +19,7 @@
 import { isMeshIdentity, RESERVED } from '../../base/identity/index.ts';
 import { isProtectRule } from '../protected-rules.ts';
 import { withAuthentication } from './authentication.ts';
+import { bridgeEntries } from './bridges.ts';
 import type { CompiledItem, CompiledPolicy, CompiledRule, PeerSpec } from './compile.ts';
 import {
   type Direction,
@@ -94,10 +95,7 @@ export function resolver(
   const known = new Map<string, Entries>();
   const entriesOf = (direction: Direction, subject: SubjectPolicy): Entries => {
     const key = subject.keyOf(direction);
-    const found = known.get(key) ?? {
-      entries: withAuthentication(resolveDirection(direction, subject), direction, subject),
-      requests: resolveRequests(direction, subject, sharesFilters),
-    };
+    const found = known.get(key) ?? directionEntries(direction, subject, sharesFilters);
     known.set(key, found);
     return found;
   };
@@ -113,6 +111,14 @@ export function resolver(
       egressRestricted: own.isEnforced('egress') || own.rules.some(deniesEgress),
     };
   };
+}
+
+function directionEntries(direction: Direction, subject: SubjectPolicy, sharesFilters: boolean): Entries {
+  const entries = withAuthentication(resolveDirection(direction, subject), direction, subject);
+  const requests = resolveRequests(direction, subject, sharesFilters);
+  if (!subject.isOnBridge) return { entries, requests };
+  const isRestricted = subject.isEnforced(direction) || requests.length > 0;
+  return { entries: [...entries, ...bridgeEntries(direction, subject.rules, isRestricted)], requests };
 }
 
 function isOfSecret({ rule }: CompiledRule): boolean {
@@ -194,6 +200,8 @@ export class SubjectPolicy {
   readonly #requirements = new Map<string, readonly Selector[]>();
   /** Whether the subject is on a network of several hosts. */
   readonly isOnSpanned: boolean;
+  /** Whether the subject is on one of Docker's own bridges. */
+  readonly isOnBridge: boolean;
 
   /** Takes the parameters of `resolve`. `peers` must not be modified afterwards. */
   constructor(
@@ -212,6 +220,7 @@ export class SubjectPolicy {
     this.#networks = [...LabelIndex.of(subject.labels).networks];
     this.#meshNetworks = peerMeshNetworks(subject, context);
     this.isOnSpanned = this.#networks.some((network) => context.isSpanned?.(network));
+    this.isOnBridge = this.#networks.some((network) => context.isBridge?.(network));
   }
 
   /** Returns a cache key with everything about the endpoint that its entries for a direction depend on. */

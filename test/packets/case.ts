@@ -69,6 +69,8 @@ const ACTION = { ok: 0, shot: 2, redirect: 7, next: 0xffff_ffff } as const;
 const PASSING_ON = new Set(['from_uplink', 'from_tunnel', 'from_loopback', 'to_uplink', 'to_loopback']);
 const DIRECTION = {
   from_container: 2,
+  from_bridged: 2,
+  to_bridged: 1,
   to_container: 1,
   from_uplink: 1,
   from_tunnel: 1,

@@ -58,7 +58,13 @@ export function simulateDatapath({
   const ipcache = new Ipcache(maps.ipcache);
   const enforcement = new Enforcement({ policyMap, ipcache, cidrs: new CidrIdentities(), context });
   enforcement.addIdentity(RESERVED.init, ['reserved:init']);
-  const endpoints = new EndpointTable({ devices: DEVICES, maps, mtu: () => MTU, log: silentLog });
+  const endpoints = new EndpointTable({
+    devices: DEVICES,
+    ports: { ...DEVICES, exists: () => false },
+    maps,
+    mtu: () => MTU,
+    log: silentLog,
+  });
   const overlay = new Overlay({
     ...{ ipcache, enforcement },
     netlink: { link: () => undefined, createVxlan: () => 1, setLinkUp: () => {} },

@@ -38,6 +38,7 @@ export interface PortRange {
 }
 
 const META = {
+  etherType: 1,
   priority: 2,
   mark: 3,
   inputIndex: 4,
@@ -46,6 +47,8 @@ const META = {
   family: 15,
   protocol: 16,
   frame: 19,
+  inputGroup: 21,
+  outputGroup: 22,
   decrypted: 25,
 } as const;
 const HEADER = { link: 0, network: 1, transport: 2 } as const;
@@ -154,6 +157,21 @@ export const input = (name: string): Term => device(META.input, name);
 export const output = (name: string): Term => device(META.output, name);
 export const notInput = (name: string): Term => device(META.input, name, OPERATOR.notEqual);
 export const notOutput = (name: string): Term => device(META.output, name, OPERATOR.notEqual);
+export const inGroup = (side: 'input' | 'output', group: number): Term => [
+  meta(META[`${side}Group`]),
+  compare(word(group)),
+];
+
+/**
+ * Matches a device whose name has this many lower-case letters and digits. They all have the bit of a space, which the
+ * zero behind the name lacks. So mask and value are spaces, which nft can list and load.
+ */
+export function nameLength(side: 'input' | 'output', length: number): Term {
+  const spaces = (count: number): Buffer => Buffer.alloc(16).fill(' ', 0, count);
+  return [meta(META[side]), bitwise(spaces(length + 1)), compare(spaces(length))];
+}
+
+export const etherType = (type: number): Term => [meta(META.etherType), compare(portBytes(type))];
 export const hasInput: Term = [meta(META.inputIndex), compare(word(0), OPERATOR.notEqual)];
 export const protocol = (number: number): Term => [meta(META.protocol), compare(Buffer.of(number))];
 export const priority = (value: number): Term => [meta(META.priority), compare(word(value))];

@@ -15,7 +15,6 @@ import { readFileSync } from 'node:fs';
 import { ERRNO, KernelError } from '../failure.ts';
 import { hostProc } from '../host/host-view.ts';
 import { NetlinkSocket } from '../netlink/socket.ts';
-import type { Chain } from './chain.ts';
 import { closeSoon } from './late-closing.ts';
 import { commit, removeNftTable } from './nftables-write.ts';
 import type { TableName } from './nftables-write.ts';
@@ -71,7 +70,7 @@ export class HeldTable {
    * Writes the table, or removes it if `content` is undefined. Then removes the tables of other processes, which it
    * finds in `chains`, the chains of all tables.
    */
-  write(content: TableContent | undefined, chains: readonly Chain[]): void {
+  write(content: TableContent | undefined, chains: readonly TableName[]): void {
     const former = this.#held;
     // If `sleep` could not be started at all, a new table would have no holder either.
     const hasHolderEnded = this.lacksHolder && former?.holder.pid !== undefined;
@@ -91,7 +90,7 @@ export class HeldTable {
    * Removes all tables with this prefix except the current one: those of earlier agents, and copies from saved rule
    * sets.
    */
-  #removeOthers(chains: readonly Chain[]): void {
+  #removeOthers(chains: readonly TableName[]): void {
     const { family, table: prefix } = this.#prefix;
     const names = chains.flatMap((chain) => (chain.family === family ? chain.table : []));
     for (const table of new Set(names))

@@ -12,7 +12,7 @@ import { NetlinkSocket } from '../netlink/socket.ts';
 import { type Branch, type Chain, matchesOf, type NewFirewallRule, targetOf } from './chain.ts';
 import * as nft from './expressions.ts';
 import { closeSoon } from './late-closing.ts';
-import { FAMILY_NUMBER, NETFILTER } from './nftables.ts';
+import { FAMILY_NUMBER, NETFILTER, type TableName } from './nftables.ts';
 
 const SUBSYSTEM = 10; // NFNL_SUBSYS_NFTABLES
 const BATCH = { begin: 16, end: 17 } as const;
@@ -35,7 +35,7 @@ const RULE = { chain: 2, handle: 3, expressions: 4, position: 6 } as const;
 
 /** The message, its flags and its attributes. */
 export type Step = [keyof typeof MESSAGE, number, ...Buffer[]];
-export type TableName = Pick<Chain, 'family' | 'table'>;
+export type { TableName };
 
 export function flushChain(chain: string): Step {
   return ['deleteRule', 0, text(RULE.chain, chain)];

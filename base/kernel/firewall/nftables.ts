@@ -30,9 +30,11 @@ const GET = {
 } as const; // NFNL_SUBSYS_NFTABLES, NFT_MSG_GET*
 const HEADER = 4; // struct nfgenmsg: family, version, resource
 const FAMILIES: Record<number, Chain['family']> = { 1: 'inet', 2: 'ip', 10: 'ip6' };
-export const FAMILY_NUMBER = { inet: 1, ip: 2, ip6: 10 } as const;
+export const FAMILY_NUMBER = { inet: 1, ip: 2, ip6: 10, bridge: 7 } as const;
 const NETDEV = 5;
-const BRIDGE = 7;
+const BRIDGE = FAMILY_NUMBER.bridge;
+/** The beginning of the names of weir's own tables in the family `bridge`. */
+export const GATE_TABLE = 'weir-gate';
 /** The most rules that are cached between calls of `nftChains`. Each takes about 1 kB. */
 const MAX_DECODED = 1_000;
 const HOST_HOOKS: readonly Chain['hook'][] = ['input', 'output', 'postrouting', 'ingress'];
@@ -86,7 +88,10 @@ function decodeHook(chain: Attributes): Chain['hook'] {
   return HOOKS[readNumber(readNested(chain, CHAIN.hook), HOOK_NUMBER) ?? -1];
 }
 
-type TableName = Pick<Chain, 'family' | 'table'>;
+export interface TableName {
+  family: keyof typeof FAMILY_NUMBER;
+  table: string;
+}
 
 function selectTable({ family, table }: TableName, attributes: Buffer[]): Buffer {
   return Buffer.concat([Buffer.of(FAMILY_NUMBER[family], 0, 0, 0), text(CHAIN.table, table), ...attributes]);
@@ -120,17 +125,32 @@ export function findHostChain(isExcepted: (table: string) => boolean): string | 
   const chain = list('chains').find(({ family, found }) => {
     const hook = decodeHook(found);
     if (hook === undefined || readText(found, CHAIN.type) === 'nat') return false;
-    if (isExcepted(readText(found, CHAIN.table) ?? '')) return false;
+    if (isOfGate(found) || isExcepted(readText(found, CHAIN.table) ?? '')) return false;
     if (family !== NETDEV && !HOST_HOOKS.includes(hook)) return false;
     return readNumber(found, CHAIN.policy) !== ACCEPT || readNumber(found, CHAIN.use) !== 0;
   });
   return chain && `${readText(chain.found, CHAIN.table)} ${readText(chain.found, CHAIN.name)}`;
 }
 
+function isOfGate(found: Attributes): boolean {
+  return readText(found, CHAIN.table)?.startsWith(GATE_TABLE) === true;
+}
+
+/** Returns weir's tables of the family `bridge`, each with the number of its rules. */
+export function gateTables(): (TableName & { rules: number })[] {
+  const names = list('chains', Buffer.of(BRIDGE, 0, 0, 0)).flatMap(({ found }) =>
+    isOfGate(found) ? (readText(found, CHAIN.table) ?? []) : [],
+  );
+  return [...new Set(names)].map((table) => {
+    const name = { family: 'bridge', table } as const;
+    return { ...name, rules: listIn(name, 'rules').length };
+  });
+}
+
 /** Names the chains of the family `bridge`, which has those of ebtables-nft, that may drop or change a frame. */
 export function filteringBridgeChains(): string[] {
   const all = (what: keyof typeof GET): Attributes[] =>
-    list(what, Buffer.of(BRIDGE, 0, 0, 0)).map(({ found }) => found);
+    list(what, Buffer.of(BRIDGE, 0, 0, 0)).flatMap(({ found }) => (isOfGate(found) ? [] : found));
   const title = (found: Attributes, name: number): string =>
     `chain ${readText(found, name)} (bridge ${readText(found, CHAIN.table)})`;
   const chains = all('chains').filter((chain) => readNumber(chain, CHAIN.policy) === DROP);

@@ -32,6 +32,7 @@ const IFLA = {
   namespaceFd: 28,
   group: 27,
   filter: 29,
+  peerNamespace: 37,
   gsoSegments: 40,
   gsoSize6: 41,
   gsoSize4: 63,
@@ -70,6 +71,10 @@ export interface Link {
   master?: number;
   /** For a veth, the index of its peer in the peer's network namespace. */
   peerIndex?: number;
+  /** For a veth whose peer is in another network namespace, the number of that namespace (`Netlink.namespaceNumber`). */
+  peerNamespace?: number;
+  /** The number of its group, unless that is the default one. */
+  group?: number;
   /** For a VXLAN device, the UDP port on which it receives. */
   vxlanPort?: number;
   /** Maximum number of packets in one GSO segment. */
@@ -202,6 +207,8 @@ export function decodeLink(payload: Buffer): Link | undefined {
       kind,
       master,
       peerIndex,
+      peerNamespace: readU32(found, IFLA.peerNamespace),
+      group: readU32(found, IFLA.group) || undefined,
       vxlanPort,
       gsoSegments: readU32(found, IFLA.gsoSegments),
     }),

@@ -46,12 +46,13 @@ import {
 import type { NewRoute, Route } from './route.ts';
 import { decodeRule, encodeRule, encodeRuleFilter, RTM_RULE } from './rule.ts';
 import type { NewRule, Rule } from './rule.ts';
-import { u32 } from './attribute.ts';
+import { decodeAttributes, u32 } from './attribute.ts';
 
 const CREATE = FLAG.create | FLAG.exclusive;
 const REPLACE = FLAG.create | FLAG.replace;
 const FAMILIES: readonly Family[] = [4, 6];
 export const NEW_NAMESPACE_ID = 88;
+const GET_NAMESPACE_ID = 90;
 const NETNSA = { number: 1, descriptor: 3 } as const;
 
 export interface VethOptions {
@@ -193,6 +194,10 @@ export class Netlink {
     this.#change({ index, mtu }, `set MTU ${mtu} of`);
   }
 
+  setGroup(index: number, group: number): void {
+    this.#change({ index, group }, `set group ${group} of`);
+  }
+
   setMac(index: number, mac: string): void {
     this.#change({ index, mac }, `set MAC ${mac} of`);
   }
@@ -214,6 +219,17 @@ export class Netlink {
   numberNamespace(namespaceFd: number, number: number): void {
     const body = encodeNamespaceId(namespaceFd, number);
     this.#socket.request({ type: NEW_NAMESPACE_ID, body, action: `number a network namespace ${number}` });
+  }
+
+  /** Returns the number by which this network namespace refers to another one; -1 if it has none. */
+  namespaceNumber(namespaceFd: number): number {
+    const body = Buffer.concat([Buffer.alloc(4), u32(NETNSA.descriptor, namespaceFd)]);
+    const [response] = this.#socket.request({
+      type: GET_NAMESPACE_ID,
+      body,
+      action: 'look up a network namespace',
+    });
+    return (response && decodeAttributes(response.subarray(4)).get(NETNSA.number)?.readInt32LE()) ?? -1;
   }
 
   /** Renames a link. On kernels before 6.2, throws EBUSY if the link is up. */

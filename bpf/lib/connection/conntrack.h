@@ -47,6 +47,8 @@ enum ct_flag {
 	 * (service/move.h).
 	 */
 	CT_MOVED = 4,
+	/* On Docker's bridges: the client counts as the world, whatever its address is (bridge/published.h). */
+	CT_HIDDEN = 8,
 	/* One end has sent a TCP reset. */
 	CT_RESET = 16,
 	/* The connection uses a frontend: a published port or a port of a service. */
@@ -128,9 +130,13 @@ struct ct_key {
 	__be16 low_port;
 	__be16 high_port;
 	__u8 protocol;
-	__u8 initiator_high; /* ICMP only: the second end is the initiator; both ends may send echoes with one id */
-	__u8 message;	     /* ICMP: message type, 0 for echo */
-	__u8 upstream;	     /* the connection from the L7 proxy to the server (l7/legs.h) */
+	/*
+	 * Bit 0 is only for ICMP, where both ends may send echoes with one id: the second end is the initiator. The other
+	 * bits have the tuple's `scope`.
+	 */
+	__u8 initiator_high;
+	__u8 message;  /* ICMP: message type, 0 for echo */
+	__u8 upstream; /* the connection from the L7 proxy to the server (l7/legs.h) */
 };
 
 /* An end that is an endpoint of this host, with what the fast path needs to deliver packets to it. */
@@ -292,7 +298,7 @@ static __always_inline bool ct_key_of(const struct tuple *tuple, struct ct_key *
 	key->low_port = high ? tuple->destination_port : tuple->source_port;
 	key->high_port = high ? tuple->source_port : tuple->destination_port;
 	key->protocol = tuple->protocol;
-	key->initiator_high = is_icmp(tuple->protocol) && high != tuple->is_reply;
+	key->initiator_high = tuple->scope << 1 | (is_icmp(tuple->protocol) && high != tuple->is_reply);
 	key->message = tuple->message;
 	key->upstream = false;
 	return high;

@@ -112,7 +112,7 @@ __noinline int remap_search(__u32 is_new)
 	struct context *context = context_get();
 	bool is_tcp;
 
-	if (!context || context->l7.upstream || !context->packet.tuple.source_port)
+	if (!context || context->l7.upstream || context->packet.tuple.scope || !context->packet.tuple.source_port)
 		return false;
 	is_tcp = context->packet.tuple.protocol == IPPROTO_TCP;
 	if (!is_tcp && context->packet.tuple.protocol != IPPROTO_UDP)

@@ -19,6 +19,7 @@
  * them as usual. The agent is then required, as in the first case.
  */
 #pragma once
+#include "../bridge/maps.h"
 #include "../deliver.h"
 #include "dns.h"
 #include "unanswered.h"
@@ -331,6 +332,8 @@ static __always_inline int proxy_reply(struct __sk_buff *skb, struct context *co
 	const struct endpoint *endpoint = bpf_map_lookup_elem(&weir_endpoint, &context->packet.destination);
 	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
 
+	if (!endpoint)
+		endpoint = bpf_map_lookup_elem(&weir_bridged, &context->packet.destination);
 	if (!endpoint || !eth)
 		return DROP_STALE_OR_UNROUTABLE;
 	mac_copy(eth->h_dest, endpoint->mac);

@@ -88,7 +88,7 @@ struct tuple {
 	__u8 protocol;
 	__u8 is_reply; /* ICMP echo reply: the destination is the initiator */
 	__u8 message;  /* type of an ICMP message that is neither echo nor error: a flow of its own, without ports */
-	__u8 unused;
+	__u8 scope;    /* 0 on weir's networks; separates the connections at the ports of Docker's bridges from these */
 };
 
 enum fragment { FRAGMENT_NONE = 0, FRAGMENT_FIRST = 1, FRAGMENT_LATER = 2 };

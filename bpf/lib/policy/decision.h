@@ -11,6 +11,7 @@
  */
 #pragma once
 #include "../service/balance.h"
+#include "../bridge/published.h"
 #include "../event.h"
 #include "../network/options.h"
 #include "host.h"
@@ -79,6 +80,30 @@ __noinline int side_set(__u32 direction, __u32 subject, __u32 peer, __u32 class)
 }
 
 /*
+ * Corrects the verdict of one side on Docker's bridges. weir's own default denials, such as that of cloud metadata, hold
+ * there only beside other rules. A hidden client is also denied if it could be one that a rule denies.
+ */
+__noinline int bridged_amend(__u32 direction, __u32 subject)
+{
+	struct policy_key key = {
+		.prefix_length = POLICY_PREFIX_FULL, .subject = subject, .peer = PEER_HIDDEN, .direction = direction
+	};
+	struct context *context = context_get();
+
+	if (!context)
+		return 0;
+	if (context->policy.verdict.reason && identity_is_open(subject, direction))
+		context->policy.verdict = (struct policy_result){ .match = MATCH_ALL };
+	if (!context->bridge.is_hidden)
+		return 0;
+	key.generation = context->config.generation;
+	key.protocol = context->packet.tuple.protocol;
+	key.port = policy_port(&context->packet.tuple, context->ct.reply);
+	policy_consider(&key, CONNECTION_FAR, &context->policy.verdict);
+	return 0;
+}
+
+/*
  * Evaluates the policy of one side for the flow, in the direction of its first packet, and emits the verdict. Returns
  * 0 or a drop reason.
  */
@@ -94,8 +119,10 @@ __noinline int side_decide(__u32 direction)
 	responder = responder_of(context);
 	subject = direction == DIRECTION_EGRESS ? initiator : responder;
 	peer = direction == DIRECTION_EGRESS ? responder : initiator;
-	context->policy.is_published =
-		(context->service.translated && !context->service.is_virtual) || flow_is_direct();
+	/* On its bridges, Docker isolates the networks. So the default isolation lets all pass, as for a published port. */
+	context->policy.is_published = context->packet.tuple.scope ||
+				       (context->service.translated && !context->service.is_virtual) ||
+				       flow_is_direct();
 	/*
 	 * The default isolation lets a client reach all published ports. That would let a container on internal
 	 * networks out.
@@ -108,6 +135,8 @@ __noinline int side_decide(__u32 direction)
 		context->policy.is_proxied = true;
 	side_lookup(direction, subject->identity, peer->identity, class,
 		    policy_port(&context->packet.tuple, context->ct.reply));
+	if (context->packet.tuple.scope)
+		bridged_amend(direction, subject->identity);
 	if (!context->policy.verdict.reason && (context->policy.verdict.authentication & AUTHENTICATION_REQUIRED))
 		authentication_check();
 	context->policy.verdict.audit = context->policy.verdict.reason && is_audited(context, subject);
@@ -184,6 +213,38 @@ static __always_inline int host_side_decide(const struct context *context, const
 			   context->service.frontend_port);
 }
 
+/*
+ * Applies the deny rules between a container and the one behind the port of the host to which it connects
+ * (bridge/published.h). Returns 0 or a drop reason.
+ */
+__noinline int published_decide(void)
+{
+	struct context *context = context_get();
+	const struct endpoint *server;
+	const struct side *client;
+	__be16 port = 0;
+	__u32 class;
+
+	if (!context)
+		return DROP_NO_CONFIGURATION;
+	server = published_target(context, &port);
+	if (!server || (context->config.flags & CONFIG_AUDIT))
+		return 0;
+	client = initiator_of(context);
+	class = groups_include(client->groups, server->network) ? PEER_NETWORK : PEER_ANY;
+	context->scratch.host_verdict = context->policy.verdict;
+	side_lookup(DIRECTION_EGRESS, client->identity, server->identity, class, port);
+	if (context->policy.verdict.reason == DROP_POLICY_DENY && !(client->flags & ENDPOINT_AUDIT))
+		return DROP_POLICY_DENY;
+	side_lookup(DIRECTION_INGRESS, server->identity, client->identity, class, port);
+	if (context->policy.verdict.reason == DROP_POLICY_DENY && !(server->flags & ENDPOINT_AUDIT)) {
+		context->outcome.direction = DIRECTION_INGRESS;
+		return DROP_POLICY_DENY;
+	}
+	context->policy.verdict = context->scratch.host_verdict;
+	return 0;
+}
+
 /* Evaluates the policies of both sides for a flow, whichever of them sent this packet. Returns 0 or a drop reason. */
 __noinline int flow_decide(void)
 {
@@ -205,7 +266,10 @@ __noinline int flow_decide(void)
 		return 0;
 	if (initiator->endpoint)
 		reason = side_decide(DIRECTION_EGRESS);
-	if (!reason && (context->config.flags & CONFIG_HOST_POLICY))
+	if (!reason && initiator->endpoint && responder->identity == IDENTITY_HOST)
+		reason = published_decide();
+	/* The packets of Docker's bridges pass the table of the host firewall. */
+	if (!reason && (context->config.flags & CONFIG_HOST_POLICY) && !context->packet.tuple.scope)
 		reason = host_side_decide(context, initiator, responder);
 	if (!reason && responder->endpoint && responder->range)
 		reason = behind_decide(context);

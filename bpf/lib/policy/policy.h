@@ -23,6 +23,10 @@
 #define PEER_NETWORK 0xffffffff
 /* an entry for this peer means that the subject has DNS rules, so the agent handles its queries */
 #define PEER_DNS 0xfffffffe
+/* for Docker's bridges: an entry for this peer means that no rule restricts the direction */
+#define PEER_OPEN 0xfffffffd
+/* for Docker's bridges: the denials that apply to a client whose address is not known (bridge/published.h) */
+#define PEER_HIDDEN 0xfffffffc
 #define POLICY_PREFIX_FULL 128 /* bits of struct policy_key after prefix_length */
 
 enum policy_direction { DIRECTION_INGRESS = 1, DIRECTION_EGRESS = 2 };

@@ -33,9 +33,11 @@ static __always_inline void client_resolve(struct context *context)
 	const struct tuple *tuple = &context->packet.tuple;
 	struct side *client = initiator_of(context);
 
+	if (context->bridge.is_hidden)
+		client_hide();
 	if (client->identity == IDENTITY_HOST && is_relayed(context))
 		client->identity = relayed_host_identity(context);
-	if (client->identity == IDENTITY_REMOTE_NODE && context->service.translated &&
+	if (client->identity == IDENTITY_REMOTE_NODE && (context->service.translated | tuple->scope) &&
 	    is_masquerade_port(context->ct.reply ? tuple->destination_port : tuple->source_port))
 		client->identity = client->range ? client->range : IDENTITY_WORLD;
 }
@@ -82,7 +84,8 @@ __noinline int flow_record(void)
 	entry->destination_endpoint = responder_of(context)->endpoint;
 	entry->egress_set = context->l7.sets.egress;
 	entry->ingress_set = context->l7.sets.ingress;
-	entry->flags = (entry->flags & ~CT_AUDITED) | context->policy.audited;
+	entry->flags = (entry->flags & ~(CT_AUDITED | CT_HIDDEN)) | context->policy.audited |
+		       (context->bridge.is_hidden ? CT_HIDDEN : 0);
 	entry->path = (entry->path & ~CT_NEEDS_ENCRYPTION) | context->policy.needs_encryption;
 	entry->low.ifindex = entry->high.ifindex = 0;
 	entry->epoch = ~context->config.epoch; /* Any other epoch makes `ct_advance` stamp the entry. */
@@ -129,6 +132,8 @@ static __always_inline int flow_open(struct context *context, enum flow_kind kin
 	if (context->service.is_unpublished)
 		return DROP_NOT_PUBLISHED;
 	if (context->packet.is_error || context->packet.tuple.is_reply)
+		return DROP_NO_CONNECTION;
+	if (context->bridge.is_adopting && (!context->packet.tcp_flags || is_later_tcp_segment(&context->packet)))
 		return DROP_NO_CONNECTION;
 	if (context->stack.host_masqueraded)
 		return DROP_HOST_MASQUERADED;
@@ -179,6 +184,7 @@ static __always_inline bool ct_stays_direct(const struct ct_entry *entry, __u32 
 static __always_inline void flow_load(struct context *context, const struct ct_entry *entry)
 {
 	context->ct.is_open = true;
+	context->bridge.is_hidden = context->packet.tuple.scope && (entry->flags & CT_HIDDEN);
 	if (entry->client_port && context->ct.reply) {
 		context->ct.client_port = entry->client_port;
 		context->ct.mapped_port = context->packet.tuple.destination_port;
@@ -255,6 +261,9 @@ static __always_inline int flow_continue(struct context *context, struct ct_entr
 		context->outcome.is_refused = !context->ct.reply;
 		return context->ct.reply ? 0 : DROP_LEFT_PROXY;
 	}
+	/* The agent has added this entry for a connection that is older than the programs on its bridge. */
+	if (!entry->generation && context->packet.tuple.scope)
+		context->ct.counted = EDGE_OPENED | EDGE_ACCEPTED;
 	flow_record();
 	traffic_note_decided(/* is_new */ false);
 	return bpf_map_update_elem(&weir_ct, &context->ct.key, &context->scratch.entry, BPF_EXIST)
@@ -356,7 +365,7 @@ __noinline int flow_verdict(__u32 is_reply)
 	if (!context)
 		return DROP_NO_CONFIGURATION;
 	reason = flow_admit(context, is_reply);
-	if (!reason && context->ct.counted)
+	if (!reason && context->ct.counted && !context->bridge.is_counted)
 		traffic_add(context->ct.counted, context->frame.length);
 	return reason;
 }

@@ -132,11 +132,10 @@ static __always_inline bool socket_is_host(struct bpf_sock_addr *ctx)
 	return config && config->netns && config->netns == bpf_get_netns_cookie(ctx);
 }
 
-/* Stores the process of a socket that may belong to a container. */
+/* Stores the process of a socket. Those of the host tell docker-proxy from other clients (bridge/published.h). */
 static __always_inline void socket_note_process(struct bpf_sock_addr *ctx)
 {
-	if (!socket_is_host(ctx))
-		process_store(bpf_get_socket_cookie(ctx));
+	process_store(bpf_get_socket_cookie(ctx));
 }
 
 static __always_inline struct addr socket_address6(const struct bpf_sock_addr *ctx)

@@ -29,6 +29,8 @@ enum stack_tag {
 	STACK_UNWANTED = 0x77000010,  /* accepted only by a rule for all of weir's devices; users write it as 7700:10 */
 	STACK_MARKED = 0x77000011,    /* only between two chains (network/datapath/stack/tags.ts) */
 	STACK_DESKTOP = 0x77000012,   /* from the localhost of Windows (network/datapath/stack/desktop-rules.ts) */
+	STACK_FOR_NEIGHBOURS = 0x77000013, /* the programs write these two (`group_tag` in bridge/link.h) */
+	STACK_FOR_HOST_TOO = 0x77000014,
 };
 
 /* Whether a priority is a tag. A forwarded packet has none if a flowtable has sent it, or the tables are missing. */

@@ -19,7 +19,13 @@ test('finds endpoints by key, address, device and identity, and reports those th
     ...{ create: () => ++ifindex, isTaken: () => false, attach: async () => {} },
     ...{ open: () => {}, shut: () => {}, delete: async () => {} },
   });
-  const table = new EndpointTable({ devices, maps: fakeMaps().maps, mtu: () => 1450, log: silentLog });
+  const table = new EndpointTable({
+    devices,
+    ports: { ...devices, exists: () => false },
+    maps: fakeMaps().maps,
+    mtu: () => 1450,
+    log: silentLog,
+  });
   const reported: string[] = [];
   table.onChange.add(({ key }) => reported.push(`${key} ${table.get(key)?.owner?.identity}`));
   for (const key of ['b', 'a', 'c']) await table.create(spec(key));

@@ -101,7 +101,13 @@ class Rig {
   constructor(fake = fakeMaps(), devices = new FakeDevices()) {
     this.fake = fake;
     this.devices = devices;
-    this.table = new EndpointTable({ devices, maps: fake.maps, mtu: () => 1450, log: silentLog });
+    this.table = new EndpointTable({
+      devices,
+      ports: Object.assign(new FakeDevices(), { exists: () => true }),
+      maps: fake.maps,
+      mtu: () => 1450,
+      log: silentLog,
+    });
   }
 
   /** Returns the endpoints in the maps, by address and by device. */

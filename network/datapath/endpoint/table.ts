@@ -7,6 +7,8 @@
  * the endpoint's "owner", which is its container, and lets traffic pass. After a restart of the agent, `create` takes
  * over the existing pair instead, so that the container stays connected.
  *
+ * An endpoint on one of Docker's own bridges has the same life, with another kind of attachment (bridge-ports.ts).
+ *
  * Terms:
  * - An identity is the number that stands for a container's labels in policy.
  * - A network group is a set of networks whose containers reach each other without rules.
@@ -14,16 +16,15 @@
  * - A ring links the endpoints of one network, so that broadcasts reach them all (multicast-rings.ts).
  */
 import { randomBytes } from 'node:crypto';
-import { BugError, describeError, Groups, ipFamily, Listeners, UserError } from '../../../base/core/index.ts';
+import { BugError, describeError, Groups, Listeners, UserError } from '../../../base/core/index.ts';
 import type { Log } from '../../../base/core/index.ts';
-import { deviceOffset, EndpointFlag, endpointOffset } from '../../../bpf/index.ts';
-import type { Endpoint as MapEndpoint, Maps } from '../../../bpf/index.ts';
+import type { Maps } from '../../../bpf/index.ts';
 import { ownerIdentities } from '../policy/former-identities.ts';
-import { ContainerNumbers } from './container-numbers.ts';
+import type { BridgePort, BridgePorts } from './bridge-ports.ts';
 import type { EndpointDevices } from './device.ts';
+import { EndpointEntries, type EndpointMaps } from './entries.ts';
 import { usableMtu } from './mtu.ts';
 import { MulticastRings, writeRings } from './multicast-rings.ts';
-import { ownerFlags } from './owner-flags.ts';
 
 /** Specification of a new endpoint. */
 export interface EndpointSpec {
@@ -45,6 +46,8 @@ export interface EndpointSpec {
   endpointId?: number;
   /** Where its interface is created, and with which name. Default: on the host, from where the runtime moves it. */
   peer?: { namespace: string; name: string };
+  /** The device that Docker has made for it, if it is on one of Docker's own bridges. */
+  port?: BridgePort;
 }
 
 /** The number of an endpoint and the interfaces of its veth pair. */
@@ -107,8 +110,13 @@ export interface Endpoint extends Attachment {
   isSpanned: boolean;
   /** Whether its network is shared with other clusters. */
   isMesh?: true;
+  /** Whether it is on one of Docker's own bridges. `gatewayMac` is then that of the bridge. */
+  isBridged?: true;
   owner?: Owner;
 }
+
+/** What both kinds of attachment do with the device of an endpoint. */
+type Attachments = Pick<EndpointDevices, 'attach' | 'lacksPrograms' | 'shut' | 'delete'>;
 
 export interface EndpointTableOptions {
   devices: Pick<
@@ -126,31 +134,21 @@ export interface EndpointTableOptions {
     | 'delete'
     | 'sweep'
   >;
-  maps: Pick<Maps, 'endpoint' | 'device' | 'rings'>;
+  ports: Attachments & Pick<BridgePorts, 'exists'>;
+  maps: EndpointMaps & Pick<Maps, 'rings'>;
   /** Returns the default MTU of a network. */
   mtu: (network: EndpointSpec['network']) => number;
   log: Log;
 }
 
-/** Owner of an endpoint whose container is unknown. All its traffic is dropped. */
-const NO_OWNER: Owner = {
-  containerId: '',
-  containerName: '',
-  identity: 0,
-  labels: [],
-  network: 0,
-  groups: [],
-  noWorld: false,
-};
 /**
  * @limit containers | endpoints on one host; a container has one endpoint for each of its weir networks | A further
  * container does not start (TOO_MANY_ENDPOINTS).
  */
 const MAX_ENDPOINTS = 4000;
 const LAST_ID = 0xffff;
-const NO_ADDRESS = { 4: '0.0.0.0', 6: '::' } as const;
 
-function randomMac(): string {
+export function randomMac(): string {
   const bytes = randomBytes(6);
   bytes[0] = ((bytes[0] ?? 0) & 0xfc) | 2; // This makes it a locally administered unicast address.
   return bytes.toString('hex').replace(/..(?!$)/g, '$&:');
@@ -161,17 +159,17 @@ function attachmentNames(endpointId: number): Attachment {
   return { endpointId, hostInterface, containerInterface: `${hostInterface}c` };
 }
 
-/** Returns the address of a family, or the unspecified address if there is none, as in the maps. */
-function ofFamily(family: 4 | 6, addresses: readonly string[]): string {
-  return addresses.find((address) => ipFamily(address) === family) ?? NO_ADDRESS[family];
-}
-
 function defined(...addresses: (string | undefined)[]): string[] {
   return addresses.filter((address) => address !== undefined);
 }
 
 function endpointDevice({ hostInterface, ifindex }: Endpoint): { name: string; ifindex: number } {
   return { name: hostInterface, ifindex };
+}
+
+/** Whether an endpoint is active, and has a veth pair that weir keeps up. */
+function hasOpenPair({ owner, isBridged }: Endpoint): boolean {
+  return owner !== undefined && !isBridged;
 }
 
 export class EndpointTable {
@@ -193,7 +191,7 @@ export class EndpointTable {
   readonly #ids = new Set<number>();
   /** The deletions of devices that are in progress. */
   readonly #deletions = new Set<Promise<void>>();
-  readonly #containers: ContainerNumbers;
+  readonly #entries: EndpointEntries;
   readonly #rings = new MulticastRings<Endpoint>();
   /** The first members of the rings, as the map has them. */
   #writtenRingStarts: string | undefined;
@@ -201,14 +199,10 @@ export class EndpointTable {
 
   constructor(options: EndpointTableOptions) {
     this.#options = options;
-    const { endpoint, device } = options.maps;
-    // New numbers start above those that an earlier process left in the maps.
-    const existing = [
-      ...[...endpoint.entries()].map(([, value]) => value),
-      ...[...device.entries()].map(([, value]) => value.endpoint),
-    ];
-    this.#containers = new ContainerNumbers(Math.max(0, ...existing.map(({ container }) => container)));
-    this.#lastId = Math.max(0, ...existing.map(({ id }) => id));
+    this.#entries = new EndpointEntries(options.maps, (each) =>
+      each.isBridged ? 0 : this.#rings.next(each),
+    );
+    this.#lastId = this.#entries.lastId;
   }
 
   list(): Endpoint[] {
@@ -255,9 +249,10 @@ export class EndpointTable {
    * Idempotent. If this throws, nothing is left behind.
    */
   async create(spec: EndpointSpec): Promise<Attachment> {
-    const known = this.#byKey.get(spec.key) ?? this.#adopt(spec);
+    const known =
+      this.#byKey.get(spec.key) ?? (spec.port ? this.#addPort(spec, spec.port) : this.#adopt(spec));
     if (known === undefined) return this.#createNew(spec);
-    await this.#options.devices.attach(endpointDevice(known), known.addresses);
+    await this.#attachments(known).attach(endpointDevice(known), known.addresses);
     return known;
   }
 
@@ -269,9 +264,10 @@ export class EndpointTable {
     for (const identity of ownerIdentities(owner)) this.#byIdentity.add(identity, endpoint);
     endpoint.owner = owner;
     this.onChange.emit(endpoint);
+    if (endpoint.isBridged) return this.#entries.write(endpoint);
     const changed = this.#rings.add(endpoint);
-    this.#write(endpoint);
-    for (const other of changed) if (other !== endpoint) this.#writeDevice(other);
+    this.#entries.write(endpoint);
+    for (const other of changed) if (other !== endpoint) this.#entries.writeDevice(other);
     this.#writeRings();
     this.#options.devices.open(endpoint);
   }
@@ -300,38 +296,35 @@ export class EndpointTable {
     const { devices } = this.#options;
     for (const endpoint of this.#withoutPrograms())
       if (this.#byKey.get(endpoint.key) === endpoint)
-        await devices.attach(endpointDevice(endpoint), endpoint.addresses);
-    devices.repair(this.list().filter((endpoint) => endpoint.owner !== undefined));
+        await this.#attachments(endpoint).attach(endpointDevice(endpoint), endpoint.addresses);
+    devices.repair(this.list().filter(hasOpenPair));
   }
 
   /** Repairs these devices and their routes, if they belong to active endpoints. */
   repairDevices(names: ReadonlySet<string>): void {
     const named = [...names].flatMap((name) => this.#byDevice.get(name) ?? []);
-    const changed = named.filter(({ owner }) => owner !== undefined);
+    const changed = named.filter(hasOpenPair);
     if (changed.length > 0) this.#options.devices.repair(changed);
   }
 
   /** Returns the active endpoints to which the maps give another identity than their owner's, or none. */
   misidentified(): Endpoint[] {
-    const { device, endpoint } = this.#options.maps;
-    return this.list().filter(
-      ({ owner, ifindex, addresses }) =>
-        owner !== undefined &&
-        (device.field(ifindex, deviceOffset.endpoint + endpointOffset.identity) !== owner.identity ||
-          addresses.some((address) => endpoint.field(address, endpointOffset.identity) !== owner.identity)),
-    );
+    return this.list().filter((endpoint) => this.#entries.differ(endpoint));
   }
 
   /** Rewrites the map entries of the endpoints that `misidentified` returns. */
   rewrite(): void {
-    for (const endpoint of this.misidentified()) this.#write(endpoint);
+    for (const endpoint of this.misidentified()) this.#entries.write(endpoint);
   }
 
   #withoutPrograms(): Endpoint[] {
-    const { devices } = this.#options;
     return this.list().filter(
-      (each) => each.owner !== undefined && devices.lacksPrograms(endpointDevice(each)),
+      (each) => each.owner !== undefined && this.#attachments(each).lacksPrograms(endpointDevice(each)),
     );
+  }
+
+  #attachments({ isBridged }: Endpoint): Attachments {
+    return isBridged ? this.#options.ports : this.#options.devices;
   }
 
   /**
@@ -340,16 +333,15 @@ export class EndpointTable {
   remove(key: string): Endpoint | undefined {
     const endpoint = this.#byKey.get(key);
     if (endpoint === undefined) return undefined;
-    const { devices } = this.#options;
+    const devices = this.#attachments(endpoint);
     this.#byKey.delete(key);
     this.#byDevice.delete(endpoint.hostInterface);
     for (const address of endpoint.addresses) this.#byAddress.delete(address, endpoint);
     for (const identity of ownerIdentities(endpoint.owner)) this.#byIdentity.delete(identity, endpoint);
     this.onChange.emit(endpoint);
-    for (const other of this.#rings.remove(endpoint)) this.#writeDevice(other);
+    for (const other of this.#rings.remove(endpoint)) this.#entries.writeDevice(other);
     this.#writeRings();
-    this.#containers.release(key);
-    this.#erase(endpoint);
+    this.#entries.erase(endpoint);
     const deletion = this.#tryDeletion(endpoint, async () => {
       devices.shut(endpointDevice(endpoint), endpoint.addresses);
       await devices.delete(endpointDevice(endpoint));
@@ -369,16 +361,10 @@ export class EndpointTable {
 
   /** Deletes leaked devices, links and map entries, which a crash may leave. */
   async sweep(): Promise<void> {
-    const { maps, devices } = this.#options;
+    const { devices } = this.#options;
     await this.settled();
+    this.#entries.sweep(this.list());
     const usedIndexes = new Set(this.list().map((endpoint) => endpoint.ifindex));
-    const addresses = new Map(
-      this.list().flatMap((endpoint) => endpoint.addresses.map((address) => [address, endpoint.ifindex])),
-    );
-    for (const [ifindex] of [...maps.device.entries()])
-      if (!usedIndexes.has(ifindex)) maps.device.delete(ifindex);
-    for (const [address, { ifindex }] of [...maps.endpoint.entries()])
-      if (addresses.get(address) !== ifindex) maps.endpoint.delete(address);
     const names = new Set(this.list().map((endpoint) => endpoint.hostInterface));
     await devices.sweep(usedIndexes, names);
   }
@@ -407,7 +393,7 @@ export class EndpointTable {
       });
       this.#insert(endpoint);
       // The programs drop the device's packets from the start, because it has no owner yet.
-      this.#write(endpoint);
+      this.#entries.write(endpoint);
       await devices.attach(endpointDevice(endpoint), endpoint.addresses);
       return endpoint;
     } catch (error) {
@@ -426,13 +412,23 @@ export class EndpointTable {
     if (link === undefined) return undefined;
     const mtu = this.#options.devices.containerMtu(link, spec.ipv4 ?? spec.ipv6 ?? '');
     const endpoint = this.#newEndpoint(spec, names, { ifindex: link.index, gatewayMac: link.mac, mtu });
-    const present = this.#options.maps.device.get(link.index);
     this.#ids.add(spec.endpointId);
     this.#insert(endpoint);
-    const { addresses } = endpoint;
-    const isSame = present?.ip4 === ofFamily(4, addresses) && present.ip6 === ofFamily(6, addresses);
-    if (isSame) this.#containers.adopt(spec.key, present.endpoint.container);
-    else this.#write(endpoint);
+    this.#entries.adopt(endpoint);
+    return endpoint;
+  }
+
+  /** Adds an endpoint whose device Docker has made. It keeps the number and the map entries of an earlier process. */
+  #addPort(spec: EndpointSpec, port: BridgePort): Endpoint {
+    const { name: hostInterface, ...device } = port;
+    if (!this.#options.ports.exists(port)) throw new Error(`device ${hostInterface} is gone`);
+    const endpointId =
+      spec.endpointId === undefined || this.#ids.has(spec.endpointId) ? this.#nextId() : spec.endpointId;
+    const names = { endpointId, hostInterface, containerInterface: '' };
+    const endpoint: Endpoint = { ...this.#newEndpoint(spec, names, device), isBridged: true };
+    this.#ids.add(endpointId);
+    this.#insert(endpoint);
+    this.#entries.adopt(endpoint);
     return endpoint;
   }
 
@@ -455,51 +451,12 @@ export class EndpointTable {
     return { key, networkId: network.id, mac, addresses, gateways, ...span, ...names, ...device };
   }
 
-  /** Writes an endpoint's map entries. The entries by address exist only once it has an owner. */
-  #write(endpoint: Endpoint): void {
-    const { maps } = this.#options;
-    const { addresses, owner } = endpoint;
-    const value = this.#mapValue(endpoint);
-    if (owner !== undefined) for (const address of addresses) maps.endpoint.set(address, value);
-    this.#writeDevice(endpoint, value);
-  }
-
-  #writeDevice(endpoint: Endpoint, value = this.#mapValue(endpoint)): void {
-    const { addresses, gateways, ifindex } = endpoint;
-    this.#options.maps.device.set(ifindex, {
-      ip4: ofFamily(4, addresses),
-      ip6: ofFamily(6, addresses),
-      gateway4: ofFamily(4, gateways),
-      gateway6: ofFamily(6, gateways),
-      endpoint: value,
-      next: this.#rings.next(endpoint),
-    });
-  }
-
   #writeRings(): void {
     const { firsts } = this.#rings;
     const text = firsts.map(({ ifindex }) => ifindex).join();
     if (text === this.#writtenRingStarts) return;
     writeRings(this.#options.maps.rings, firsts);
     this.#writtenRingStarts = text;
-  }
-
-  #erase({ addresses, ifindex }: Endpoint): void {
-    const { maps } = this.#options;
-    for (const address of addresses)
-      if (maps.endpoint.get(address)?.ifindex === ifindex) maps.endpoint.delete(address);
-    maps.device.delete(ifindex);
-  }
-
-  #mapValue(endpoint: Endpoint): MapEndpoint {
-    const { key, ifindex, endpointId: id, mac, gatewayMac, isSpanned, isMesh, owner = NO_OWNER } = endpoint;
-    const { identity, network, groups } = owner;
-    const flags =
-      ownerFlags(owner) |
-      (isSpanned ? EndpointFlag.ENDPOINT_SPANNED : 0) |
-      (isMesh ? EndpointFlag.ENDPOINT_MESH : 0);
-    const container = owner === NO_OWNER ? 0 : this.#containers.assign(key, owner.containerId);
-    return { ifindex, identity, container, id, flags, mac, gatewayMac, network, groups };
   }
 
   /** Runs the deletion of a device, and logs a failure. The next start of the agent then deletes the leaked device. */

@@ -23,11 +23,17 @@ interface Facts {
   isSpanned: boolean;
   /** Whether containers of other connected weir clusters reach the network. */
   isMesh: boolean;
+  /** Whether it is one of Docker's own bridges. */
+  isBridge: boolean;
 }
 
 function isSame(a: Facts, b: Facts): boolean {
   return (
-    a.group === b.group && a.isClosed === b.isClosed && a.isSpanned === b.isSpanned && a.isMesh === b.isMesh
+    a.group === b.group &&
+    a.isClosed === b.isClosed &&
+    a.isSpanned === b.isSpanned &&
+    a.isMesh === b.isMesh &&
+    a.isBridge === b.isBridge
   );
 }
 
@@ -66,6 +72,7 @@ export class NetworkFacts {
       isClosed: (name) => factsOf(name).isClosed,
       isSpanned: (name) => factsOf(name).isSpanned,
       isMesh: (name) => factsOf(name).isMesh,
+      isBridge: (name) => factsOf(name).isBridge,
     };
   }
 
@@ -84,6 +91,7 @@ export class NetworkFacts {
       isClosed: context.isClosed?.(name) ?? false,
       isSpanned: context.isSpanned?.(name) ?? false,
       isMesh: context.isMesh?.(name) ?? false,
+      isBridge: context.isBridge?.(name) ?? false,
     };
   }
 }

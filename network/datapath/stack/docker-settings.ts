@@ -25,6 +25,9 @@ export interface DockerdSettings {
   hasUserlandProxy: boolean;
   /** The names of the settings that let other machines reach the own addresses of containers on all bridges. */
   directRouting: readonly string[];
+  /** The values of `exec-root` and `userland-proxy-path`, if they are set. */
+  execRoot?: string;
+  proxyPath?: string;
   /** The path of the configuration file, if it is not valid JSON. The other fields then have only the flags. */
   invalidFile?: string;
 }
@@ -96,7 +99,12 @@ export function parseDockerdSettings(
   const file = parsed ?? {};
   const valueOf = (name: string): unknown => booleanFlag(words, name) ?? file[name];
   const hasMark = Boolean(flagValues(words, 'bridge-accept-fwmark')[0] ?? file['bridge-accept-fwmark']);
+  const [execRoot, proxyPath] = ['exec-root', 'userland-proxy-path'].map(
+    (name) => flagValues(words, name).at(-1) ?? file[name],
+  );
   return {
+    ...(typeof execRoot === 'string' && { execRoot }),
+    ...(typeof proxyPath === 'string' && { proxyPath }),
     withoutRules: FIREWALLS.flatMap(([family, name]) => (valueOf(name) === false ? family : [])),
     networkOptions: networkOptions(flagValues(words, 'default-network-opt'), file['default-network-opts']),
     addressPools: addressPools(flagValues(words, 'default-address-pool'), file['default-address-pools']),

@@ -35,6 +35,7 @@ import {
   takenDevices,
   type Uplink,
 } from './choice.ts';
+import { ADMITTED } from '../endpoint/bridge-ports.ts';
 import { HOST_DEVICE } from './host-device.ts';
 
 /**
@@ -259,7 +260,9 @@ export class Uplinks {
     const { object } = this.#options;
     for (const [ifindex] of [...object.maps.uplink.entries()])
       if (!includesDevice(found, { ifindex })) this.#forget(ifindex);
-    const names = object.attached().filter((name) => !isOwnDevice(name));
+    const names = object
+      .attached()
+      .filter((name) => !isOwnDevice(name) && this.#options.netlink.link(name)?.group !== ADMITTED);
     for (const name of names) if (!found.some((item) => item.name === name)) await object.detach(name);
     this.#isFirstRefresh = false;
   }

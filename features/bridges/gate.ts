@@ -1,0 +1,123 @@
+/**
+ * The gate holds back a new container on one of Docker's bridges until its rules are in force. Docker cannot be made to
+ * wait for weir there, so a table of nftables drops the frames of each port that the agent has not admitted.
+ *
+ * The table does not change when containers come and go. It knows Docker's ports by their names, "veth" and seven more
+ * characters, so it also covers a bridge that is made while no agent runs. LXC, Incus, Podman and CNI use names of other
+ * lengths. An admitted port is in a link group. ARP and neighbour discovery always pass: Docker announces a container's
+ * address only when it starts, and the neighbours would keep its former MAC address.
+ */
+import {
+  GATE_TABLE,
+  gateTables,
+  HeldTable,
+  nft,
+  NftTable,
+  removeNftTable,
+  type TableContent,
+} from '../../base/kernel/index.ts';
+import { StackTag } from '../../bpf/index.ts';
+import { ADMITTED } from '../../network/datapath/index.ts';
+
+const NAME = { family: 'bridge', table: GATE_TABLE } as const;
+const [PORT_PREFIX, PORT_LENGTH] = ['veth', 11];
+const [ARP, IPV6, ICMP6] = [0x0806, 0x86dd, 58];
+const NEIGHBOUR_DISCOVERY = { first: 135, last: 136 };
+/** The priority before br_netfilter, which may route a frame instead of bridging it. */
+const FIRST = -300;
+
+/** Whether the gate takes a device for one of Docker's ports. */
+export function hasPortName(name: string): boolean {
+  return name.startsWith(PORT_PREFIX) && name.length === PORT_LENGTH;
+}
+
+/** `exempt` has the ports with such a name on other bridges than Docker's. */
+function gateContent(exempt: readonly string[]): TableContent {
+  const ofPorts = (side: 'input' | 'output'): nft.Rule[] => [
+    [nft.inGroup(side, ADMITTED), nft.accept],
+    ...exempt.map((name) => [nft[side](name), nft.accept]),
+    [nft[side](`${PORT_PREFIX}+`), nft.nameLength(side, PORT_LENGTH), nft.goTo('waiting')],
+  ];
+  // These keep the broadcasts of a container with egress rules from the host and from other machines (bpf/lib/bridge/link.h).
+  const notForHost = [nft.priority(StackTag.STACK_FOR_NEIGHBOURS), nft.drop];
+  const notForOthers = [notForHost, [nft.priority(StackTag.STACK_FOR_HOST_TOO), nft.drop]];
+  const hooks = {
+    prerouting: ofPorts('input'),
+    input: [notForHost],
+    postrouting: [...ofPorts('output'), ...notForOthers],
+  };
+  const ofLink = [
+    [nft.etherType(ARP)],
+    [nft.etherType(IPV6), nft.protocol(ICMP6), nft.icmpTypes(NEIGHBOUR_DISCOVERY)],
+  ];
+  return {
+    sets: [],
+    chains: [
+      { name: 'waiting', rules: [...ofLink.map((rule) => [...rule, nft.accept]), [nft.count, nft.drop]] },
+      ...(['prerouting', 'input', 'postrouting'] as const).map((hook) => ({
+        name: hook,
+        base: { hook, type: 'filter', priority: FIRST } as const,
+        rules: hooks[hook],
+      })),
+    ],
+  };
+}
+
+/**
+ * Writes and removes the table. It outlasts the agent, and from Linux 5.12 on also `nft flush ruleset`. Methods throw
+ * KernelError.
+ */
+export class Gate {
+  readonly #held = new HeldTable(NAME);
+  #exempt: readonly string[] | undefined;
+
+  /** Whether the kernel has a gate, also one of another process. */
+  static get exists(): boolean {
+    return gateTables().length > 0;
+  }
+
+  /** Whether the table is as this object has written it, and would outlast the agent. */
+  get isIntact(): boolean {
+    if (this.#exempt === undefined || this.#held.lacksHolder) return false;
+    if (this.#held.isSupported) return true;
+    const count = gateContent(this.#exempt).chains.flatMap(({ rules }) => rules).length;
+    return gateTables().some(({ rules }) => rules === count);
+  }
+
+  /** Writes the table unless it is as wanted, and replaces that of another process without a gap. */
+  write(exempt: readonly string[] = []): void {
+    if (this.isIntact && this.#exempt?.join() === exempt.join()) return;
+    const content = gateContent(exempt);
+    this.#held.write(content, gateTables());
+    if (this.#held.isSupported) removeOrdinary();
+    else writeOrdinary(content);
+    this.#exempt = exempt;
+  }
+
+  /** Lets all ports pass. Returns whether there was a gate. */
+  remove(): boolean {
+    const tables = gateTables();
+    this.#exempt = undefined;
+    this.#held.write(undefined, tables);
+    removeOrdinary();
+    return tables.length > 0;
+  }
+
+  /** Releases this process's handle. The table stays. */
+  close(): void {
+    this.#held.close();
+  }
+}
+
+function writeOrdinary(content: TableContent): void {
+  const table = new NftTable(NAME);
+  try {
+    table.update(content);
+  } finally {
+    table.close();
+  }
+}
+
+function removeOrdinary(): void {
+  if (gateTables().some(({ table }) => table === NAME.table)) removeNftTable(NAME);
+}

@@ -1,0 +1,38 @@
+/**
+ * The additional entries of a container on one of Docker's own bridges (bpf/lib/bridge/).
+ *
+ * An entry for PEER_OPEN says that no rule restricts a direction. The bridge then carries all that it would without weir.
+ * The entries for PEER_HIDDEN apply to clients whose address Docker has replaced. Such a client counts as the world, but
+ * could be any address or host that a rule denies.
+ */
+import { RESERVED } from '../../base/identity/index.ts';
+import type { CompiledItem, CompiledRule } from './compile.ts';
+import { type Direction, EntryTable, PEER_HIDDEN, PEER_OPEN, type PolicyEntry } from './entry.ts';
+
+/** `rules` are those of the container. `isRestricted` says that the direction has default deny or rules on requests. */
+export function bridgeEntries(
+  direction: Direction,
+  rules: readonly CompiledRule[],
+  isRestricted: boolean,
+): PolicyEntry[] {
+  if (!isRestricted && !rules.some((rule) => restricts(rule, direction)))
+    return [{ direction, peer: PEER_OPEN, protocol: 0, port: 0, portBits: 0, verdict: 'allow', rule: 0 }];
+  if (direction === 'egress') return [];
+  const denials = rules.flatMap(({ items, number: rule }) =>
+    items.ingress
+      .filter(deniesMachines)
+      .flatMap(({ ports }) => ports)
+      .map((ports): PolicyEntry => ({ direction, peer: PEER_HIDDEN, ...ports, verdict: 'deny', rule })),
+  );
+  return new EntryTable(denials).list();
+}
+
+function restricts({ rule, items, authenticated }: CompiledRule, direction: Direction): boolean {
+  if (rule.isDefault === true) return false;
+  return authenticated[direction].length > 0 || items[direction].some(({ verdict }) => verdict === 'deny');
+}
+
+function deniesMachines({ verdict, peers }: CompiledItem): boolean {
+  const isHost = (id: number): boolean => id === RESERVED.host || id === RESERVED['remote-node'];
+  return verdict === 'deny' && (peers.ranges.length > 0 || peers.ids.some(isHost));
+}
