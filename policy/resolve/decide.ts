@@ -19,7 +19,9 @@ import {
   PEER_DNS,
   DNS_PORT,
   DNS_PROTOCOLS,
+  PEER_HIDDEN,
   PEER_NETWORK,
+  PEER_OPEN,
   entryConnections,
   entryCovers,
   entryMatch,
@@ -39,6 +41,10 @@ export interface Query {
   port: number;
   /** Whether the connection uses a published port of the host. */
   published?: boolean;
+  /** Whether the endpoint uses one of Docker's own bridges for it. The entries must then include those for PEER_OPEN. */
+  bridged?: boolean;
+  /** With `bridged`: whether Docker hides the client. `peer` is then the world, and the entries for PEER_HIDDEN count too. */
+  hidden?: boolean;
   /** Whether the peer is on this host or on an encrypted path. Default: containers and the host are on this host. */
   isAuthenticated?: boolean | undefined;
 }
@@ -67,9 +73,21 @@ export interface Decision {
 export function decide(entries: readonly PolicyEntry[], query: Query): Decision {
   if (isRedirected(entries, query))
     return { verdict: 'allow', reason: 0, rule: 0, match: 'none', redirected: true };
+  const decision = lookUp(entries, query);
+  const isOpen = query.bridged === true && longestMatch(entries, PEER_OPEN, query) !== undefined;
+  // weir's own default denials hold on a bridge only beside other rules (bridges.ts).
+  return isOpen && decision.verdict === 'deny'
+    ? { verdict: 'allow', reason: 0, rule: 0, match: 'all' }
+    : decision;
+}
+
+function lookUp(entries: readonly PolicyEntry[], query: Query): Decision {
   const peerClass = classifyPeer(query.peer, query.sameNetwork);
   const connection = connectionBit(query, peerClass);
-  const peers = [...new Set([query.peer.id, peerClass, PEER_ANY])];
+  const peers = [
+    ...new Set([query.peer.id, peerClass, PEER_ANY]),
+    ...(query.hidden === true ? [PEER_HIDDEN] : []),
+  ];
   const found = peers.flatMap((peer) => longestMatch(entries, peer, query) ?? []);
   const hits = found.filter((hit) => (entryConnections(hit) & connection) !== 0);
   const deny = hits.find((entry) => entry.verdict === 'deny');
@@ -77,7 +95,7 @@ export function decide(entries: readonly PolicyEntry[], query: Query): Decision 
   const [allow] = hits;
   if (allow === undefined) return { verdict: 'deny', reason: 133, rule: 0, match: 'none' };
   const isPublished = (entryConnections(allow) & ~CONNECTIONS.published) === 0;
-  const published = isPublished ? { published: true as const } : {};
+  const published = isPublished && query.bridged !== true ? { published: true as const } : {};
   const allowed = { verdict: 'allow', reason: 0, rule: allow.rule, match: entryMatch(allow) } as const;
   return authenticate({ ...allowed, ...published }, highest(found), query);
 }
@@ -102,11 +120,11 @@ export function allowsDns(entriesFor: (peers: readonly number[]) => readonly Pol
   return verdict === 'allow' && redirected !== true;
 }
 
-/** Returns the one bit of `CONNECTIONS` that describes this connection. */
-function connectionBit({ peer, published }: Query, peerClass: number): number {
+/** Returns the one bit of `CONNECTIONS` that describes this connection. On Docker's bridges, all count as published. */
+function connectionBit({ peer, published, bridged }: Query, peerClass: number): number {
   const isNear = peerClass === PEER_NETWORK || peer.id === RESERVED['remote-node'];
   const among = isNear ? CONNECTIONS.near : CONNECTIONS.far;
-  return among & (published === true ? CONNECTIONS.published : ~CONNECTIONS.published);
+  return among & (published === true || bridged === true ? CONNECTIONS.published : ~CONNECTIONS.published);
 }
 
 /** Whether the agent handles the query, because rules for the endpoint contain DNS names. */
