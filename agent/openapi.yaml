@@ -103,6 +103,26 @@ paths:
           description: The containers of this host by name, then those of the others
           content: { application/json: { schema: { $ref: '#/components/schemas/ContainerList' } } }
         default: { $ref: '#/components/responses/Error' }
+  /v1/bridges:
+    get:
+      operationId: getBridges
+      summary: Get whether rules hold on Docker's own bridges of this host
+      responses:
+        '200':
+          description: The state
+          content: { application/json: { schema: { $ref: '#/components/schemas/Bridges' } } }
+        default: { $ref: '#/components/responses/Error' }
+    put:
+      operationId: setBridges
+      summary: Turn the rules on Docker's own bridges of this host on or off
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/BridgesChoice' } } }
+      responses:
+        '200':
+          description: The new state, which is stored and in force
+          content: { application/json: { schema: { $ref: '#/components/schemas/Bridges' } } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/cuts:
     post:
       operationId: changeCuts
@@ -1876,6 +1896,28 @@ components:
         policy: { $ref: '#/components/schemas/EndpointPolicy' }
         interface: { type: string, description: Host side of the veth pair }
         node: { type: string, description: 'Name of its host; only with scope=cluster' }
+    BridgesChoice:
+      type: object
+      additionalProperties: false
+      required: ['on']
+      properties:
+        'on': { type: boolean }
+    Bridges:
+      type: object
+      additionalProperties: false
+      required: ['on', containers, cutOff]
+      properties:
+        'on': { type: boolean }
+        containers: { type: integer, description: The containers on bridges whose rules hold }
+        cutOff: { type: array, items: { $ref: '#/components/schemas/CutOffContainer' } }
+    CutOffContainer:
+      type: object
+      description: A container that has no network on a bridge, because weir cannot apply its rules
+      additionalProperties: false
+      required: [name, reason]
+      properties:
+        name: { type: string, description: 'Its name, or that of its device if Docker has no record of it' }
+        reason: { type: string }
     CutRequest:
       type: object
       additionalProperties: false

@@ -5,6 +5,9 @@ import * as c from './checks.ts';
 const Options = c.object({
   policyAuditMode: c.oneOf('enable', 'disable'),
 }, ['policyAuditMode']);
+const BridgesChoice = c.object({
+  on: c.boolean,
+}, ['on']);
 const CutRequest = c.object({
   containers: c.list(c.text(), 1),
   undo: c.orNull(c.boolean),
@@ -279,6 +282,9 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
   },
   setEndpointConfig: {
     body: Options,
+  },
+  setBridges: {
+    body: BridgesChoice,
   },
   changeCuts: {
     body: CutRequest,

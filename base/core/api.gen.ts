@@ -159,6 +159,21 @@ export interface Endpoint {
   /** Name of its host; only with scope=cluster */
   node?: string;
 }
+export interface BridgesChoice {
+  on: boolean;
+}
+export interface Bridges {
+  on: boolean;
+  /** The containers on bridges whose rules hold */
+  containers: number;
+  cutOff: CutOffContainer[];
+}
+/** A container that has no network on a bridge, because weir cannot apply its rules */
+export interface CutOffContainer {
+  /** Its name, or that of its device if Docker has no record of it */
+  name: string;
+  reason: string;
+}
 export interface CutRequest {
   /**
    * Names, or IDs of at least 12 digits
@@ -1977,6 +1992,18 @@ export interface Operations {
     query: Record<string, never>;
     body: undefined;
     result: ContainerList;
+  };
+  getBridges: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: Bridges;
+  };
+  setBridges: {
+    id: undefined;
+    query: Record<string, never>;
+    body: BridgesChoice;
+    result: Bridges;
   };
   changeCuts: {
     id: undefined;

@@ -10,6 +10,8 @@ export const OPERATIONS = {
   getEndpointConfig: ['get', '/v1/endpoints/{id}/config'],
   setEndpointConfig: ['patch', '/v1/endpoints/{id}/config'],
   listContainers: ['get', '/v1/containers'],
+  getBridges: ['get', '/v1/bridges'],
+  setBridges: ['put', '/v1/bridges'],
   changeCuts: ['post', '/v1/cuts'],
   listIdentities: ['get', '/v1/identities'],
   getIdentity: ['get', '/v1/identities/{id}'],

@@ -40,6 +40,15 @@ export class Bridges {
     return [...new Map(all.map((each) => [each.name, each])).values()];
   }
 
+  view(): api.Bridges {
+    const bridged = this.#sources.endpoints.list().filter(({ port }) => port !== undefined);
+    return {
+      on: this.isOn,
+      containers: new Set(bridged.map(({ containerId }) => containerId)).size,
+      cutOff: this.cutOff.map(({ name, reason }) => ({ name, reason })),
+    };
+  }
+
   /**
    * Turns the rules on or off. Durable and in effect when it resolves. Idempotent.
    * @error BRIDGES_FIXED A command would turn the rules on Docker's bridges on or off, but the setting `bridges` says the
@@ -80,8 +89,7 @@ export class Bridges {
     this.#watch.wake();
     const lines = this.cutOff.map(({ name, reason }) => `${name} is cut off: ${reason}`);
     if (lines.length > 0) return { state: 'failure', message: lines.join('; ') };
-    const bridged = this.#sources.endpoints.list().filter(({ port }) => port !== undefined);
-    const count = new Set(bridged.map(({ containerId }) => containerId)).size;
+    const count = this.view().containers;
     return {
       state: 'ok',
       message: `rules hold on Docker's bridges, for ${count} container${count === 1 ? '' : 's'}`,

@@ -1,5 +1,5 @@
 /** Connects the rules on Docker's own bridges to the agent. */
-import { describeError } from '../../base/core/index.ts';
+import { describeError, type Routes } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature, storeSubsystem } from '../../base/feature/index.ts';
 import { dockerPluginSubsystem, dockerSubsystem } from '../../driver/feature.ts';
 import { type BridgePort, BridgePorts } from '../../network/datapath/index.ts';
@@ -45,7 +45,16 @@ export const bridgesSubsystem = defineSubsystem({
   ],
   open: (inputs) => {
     const bridges = new Bridges({ ...inputs, log: inputs.log.child('driver') });
-    return { bridges, status: { bridges: () => bridges.status() } };
+    const routes: Routes = {
+      getBridges: () => bridges.view(),
+      setBridges: async (call) => {
+        const [{ on }, wasOn] = [call.body(), bridges.isOn];
+        await bridges.turn(on);
+        if (on !== wasOn) call.audit({ event: 'bridges.turn', on });
+        return bridges.view();
+      },
+    };
+    return { bridges, routes, status: { bridges: () => bridges.status() } };
   },
 });
 
