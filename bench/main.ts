@@ -8,6 +8,7 @@ import { betweenHosts } from './between-hosts.ts';
 import { blockDomains } from './block-domains.ts';
 import { blockImport } from './block-import.ts';
 import { blockXdp } from './block-xdp.ts';
+import { bridgesOn, bridgesStart, bridgesTraffic } from './bridges.ts';
 import { cniAdd } from './cni-add.ts';
 import { connectRate } from './connect-rate.ts';
 import { convergence } from './convergence.ts';
@@ -70,6 +71,9 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'edge-firewall': { run: edgeFirewall, rounds: 101 },
   'round-trip': { run: roundTrip, rounds: 101 },
   'connect-rate': { run: connectRate, rounds: 101 },
+  'bridges-traffic': { run: bridgesTraffic, rounds: 61 },
+  'bridges-start': { run: bridgesStart, rounds: 100 },
+  'bridges-on': { run: bridgesOn, rounds: 3 },
   flows: { run: flows, rounds: 5 },
   protect: { run: protect, rounds: 5 },
   history: { run: history, rounds: 5 },
@@ -142,7 +146,7 @@ const IPV4_ONLY = new Set([
   'handshakes',
   'sandbox',
   'encrypted',
-  ...Object.keys(BENCHES).filter((name) => /^(mesh|stalls)-/.test(name)),
+  ...Object.keys(BENCHES).filter((name) => /^(mesh|stalls|bridges)-/.test(name)),
   'egress-stream',
   'host-stack',
   'edge-firewall',

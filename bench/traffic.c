@@ -11,6 +11,7 @@
  *   traffic resolve CPU ADDRESS PORT MS OPEN  sends DNS queries for 512 names, OPEN at a time; {"p50","perSecond"}
  *   traffic tick ADDRESS PORT INTERVAL_US  sends numbered datagrams with their time
  *   traffic first ADDRESS PORT             prints the ms from its start to its first connection, then waits for SIGTERM
+ *   traffic reach ADDRESS PORT             connects once; {"start","connected"} on the monotonic clock in ns
  *   traffic gaps PORT                      prints a line {"last","first"} per gap: the send times before and after it
  * CPU: number of the CPU to run on, or -1 for any.
  */
@@ -369,6 +370,16 @@ static int measure_answers(char **arguments)
 	return 0;
 }
 
+static int measure_reach(char **arguments)
+{
+	const struct place address = at(arguments[0], arguments[1]);
+	const unsigned long long start = now();
+
+	connect_to(&address);
+	printf("{\"start\":%llu,\"connected\":%llu}\n", start, (unsigned long long)now());
+	return 0;
+}
+
 static int tell_time(char **arguments)
 {
 	(void)arguments;
@@ -381,17 +392,10 @@ static const struct mode {
 	int arguments;
 	int (*run)(char **arguments);
 } MODES[] = {
-	{ "now", 0, tell_time },
-	{ "echo", 2, serve_echo },
-	{ "rr", 4, measure_round_trips },
-	{ "accept", 2, serve_accept },
-	{ "connect", 4, measure_connects },
-	{ "knock", 6, knock },
-	{ "answer", 2, serve_answers },
-	{ "resolve", 5, measure_answers },
-	{ "tick", 3, send_ticks },
-	{ "gaps", 1, watch_gaps },
-	{ "first", 2, measure_first_connection },
+	{ "now", 0, tell_time },	{ "echo", 2, serve_echo },	    { "rr", 4, measure_round_trips },
+	{ "accept", 2, serve_accept },	{ "connect", 4, measure_connects }, { "knock", 6, knock },
+	{ "answer", 2, serve_answers }, { "resolve", 5, measure_answers },  { "tick", 3, send_ticks },
+	{ "reach", 2, measure_reach },	{ "gaps", 1, watch_gaps },	    { "first", 2, measure_first_connection },
 };
 
 int main(int count, char **arguments)

@@ -19,3 +19,4 @@ export { CniContainer, RELAY } from './lab/cni.ts';
 export { KubeCluster } from './lab/kube-cluster.ts';
 export { kubeProxyCommand, POD_IMAGE } from './lab/kube-node.ts';
 export { LabKubernetes } from './lab/kube.ts';
+export { turnBridges } from './lab/bridge-lab.ts';
