@@ -86,6 +86,7 @@ EXPORT(enum, policy_scope);
 EXPORT(enum, policy_match);
 EXPORT(enum, ct_state);
 EXPORT(enum, ct_flag);
+EXPORT(enum, ct_path);
 EXPORT(enum, ct_way);
 EXPORT(enum, ct_attempt);
 EXPORT(enum, edge_flag);

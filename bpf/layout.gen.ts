@@ -1662,6 +1662,18 @@ export const CtFlag = {
   CT_AUDIT_DESTINATION: 128,
 } as const;
 
+/** enum ct_path */
+export const CtPath = {
+  CT_ON_LINK: 1,
+  CT_AWAY: 2,
+  CT_BOTH_WAYS: 4,
+  CT_CLASHED: 8,
+  CT_REVERSING: 16,
+  CT_MIDSTREAM: 32,
+  CT_STACK: 64,
+  CT_NEEDS_ENCRYPTION: 128,
+} as const;
+
 /** enum ct_way */
 export const CtWay = {
   WAY_DIRECT: 0,

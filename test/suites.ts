@@ -195,6 +195,11 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
     sharesProcess: 'by default',
     concerns: `${PROXY} features/block features/names features/protect features/secrets features/suggest observe/hubble`,
   },
+  {
+    name: "Docker's bridges",
+    files: 'bridges',
+    concerns: 'bpf features/bridges driver/files network/endpoint',
+  },
   { name: 'a protected year', files: 'protect-year', concerns: 'features/protect features/suggest' },
   { name: 'settings of dockerd', files: 'dockerd-settings', concerns: 'driver ipam network/datapath/stack' },
   { name: 'web page', files: 'ui', concerns: 'ui observe/query' },

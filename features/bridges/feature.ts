@@ -9,6 +9,7 @@ import {
   endpointsSubsystem,
   networksSubsystem,
   runtimeSubsystem,
+  trafficSubsystem,
 } from '../../network/feature.ts';
 import { Bridges } from './bridges.ts';
 import { CHOICE_FILE, releaseBridges } from './choice.ts';
@@ -41,6 +42,7 @@ export const bridgesSubsystem = defineSubsystem({
     datapathSubsystem,
     dockerSubsystem,
     runtimeSubsystem,
+    trafficSubsystem,
     endpointsSubsystem,
   ],
   open: (inputs) => {

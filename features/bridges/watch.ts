@@ -9,10 +9,11 @@ import { basename } from 'node:path';
 import { monotonicClock, type Supervisor, type Task } from '../../base/core/index.ts';
 import { watchPacketFilters } from '../../base/kernel/index.ts';
 import { BridgePhase } from '../../bpf/index.ts';
-import { randomMac } from '../../network/datapath/index.ts';
+import { type Endpoint, randomMac } from '../../network/datapath/index.ts';
 import { BridgedContainers, type ContainerSources } from './containers.ts';
 import { DockerState } from './docker-state.ts';
 import { Gate } from './gate.ts';
+import { addOpenConnections, type ConnectionSources } from './open-connections.ts';
 import { HostPorts } from './ports.ts';
 import { PublishedPorts } from './published.ts';
 
@@ -23,7 +24,7 @@ const [MIN_PAUSE_MS, MAX_PAUSE_MS] = [10, 2_000];
 const COMMAND_LENGTH = 15;
 const NO_MAC = '00:00:00:00:00:00';
 
-export interface WatchSources extends ContainerSources {
+export interface WatchSources extends ContainerSources, ConnectionSources {
   supervisor: Supervisor;
 }
 
@@ -85,14 +86,20 @@ export class BridgeWatch {
 
   /** Connects the containers that have been running without a gate. */
   async #takeOver(): Promise<void> {
-    const { datapath } = this.#sources;
+    const bridged = (): Endpoint[] =>
+      this.#sources.datapath.endpoints.list().filter(({ isBridged }) => isBridged);
+    const before = new Set(bridged());
     // Once rules hold for a container, they are not suspended for the sake of others.
-    const isFirst = !datapath.endpoints.list().some(({ isBridged }) => isBridged);
+    const isFirst = before.size === 0;
     try {
       this.#configure(isFirst ? BridgePhase.PHASE_PASSING : BridgePhase.PHASE_ENFORCING);
       await this.#update();
       await this.containers.settled();
       if (isFirst) this.#configure(BridgePhase.PHASE_ADOPTING);
+      addOpenConnections(
+        this.#sources,
+        bridged().filter((each) => !before.has(each)),
+      );
     } finally {
       this.#configure(BridgePhase.PHASE_ENFORCING);
     }

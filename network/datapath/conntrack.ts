@@ -8,10 +8,12 @@
  * CT_INITIATOR_HIGH says that the high end is the client.
  */
 import { setImmediate } from 'node:timers/promises';
-import { addressBytes, addressFromBytes, UDP } from '../../base/core/index.ts';
+import { addressBytes, addressFromBytes, TCP, UDP } from '../../base/core/index.ts';
 import {
   CtAttempt,
   CtFlag,
+  CtPath,
+  CtWay,
   ctEntryOffset,
   ctEntrySize,
   ctKeyOffset,
@@ -28,6 +30,10 @@ const TICK_SHIFT = 30n;
 const ADDRESS_BYTES = 16;
 /** How long a reply counts as recent. The same as BALANCE_TICKS_SILENT in balance.h. */
 const SILENT_TICKS = 10;
+/** The same as CT_TICKS_ESTABLISHED and CT_TICKS_REPLIED in conntrack.h. */
+const LIFETIME_TICKS = { tcp: 402_331, others: 168 };
+/** SCOPE_BRIDGE, as the field `initiatorHigh` of a key has it. */
+const ON_BRIDGE = 2;
 
 export interface Connection {
   source: string;
@@ -79,6 +85,13 @@ function toFlow(key: CtKey, entry: CtEntry, now: number): Flow {
   const [source, destination] = isInitiatorHigh ? [high, low] : [low, high];
   const expiresSeconds = Math.round(((entry.expires - now) * 2 ** 30) / 1e9);
   return { protocol: key.protocol, source, destination, message: key.message, expiresSeconds, entry };
+}
+
+/** Whether `a` is the second end in a key. As `ct_key_of` does, it compares the bytes as numbers in the host's order. */
+function sortsHigh(a: AddressAndPort, b: AddressAndPort): boolean {
+  const rank = ({ address, port }: AddressAndPort): Buffer =>
+    Buffer.concat([Buffer.from(addressBytes(address)).swap64(), Buffer.of(port, port >> 8)]);
+  return rank(a).compare(rank(b)) > 0;
 }
 
 function toConnection({
@@ -175,6 +188,36 @@ export class Conntrack {
         const entry = decodeCtEntry(values, index * ctEntrySize);
         if (entry.expires >= now) yield toFlow(decodeCtKey(keys, index * ctKeySize), entry, now);
       }
+  }
+
+  /**
+   * Adds an open connection at a port of one of Docker's bridges. Policy decides on it with its next packet. Returns false
+   * if the programs already know it in this direction.
+   */
+  addBridged(
+    { protocol, source, destination }: Pick<Flow, 'protocol' | 'source' | 'destination'>,
+    fields: Partial<CtEntry>,
+  ): boolean {
+    const side = sortsHigh(source, destination) ? CtFlag.CT_INITIATOR_HIGH : 0;
+    const [low, high] = side === 0 ? [source, destination] : [destination, source];
+    const ends = { low: low.address, high: high.address, lowPort: low.port, highPort: high.port };
+    const key = { ...ends, protocol, initiatorHigh: ON_BRIDGE, message: 0, upstream: 0 };
+    const present = this.#ct.get(key);
+    if (
+      present !== undefined &&
+      (present.path & CtPath.CT_MIDSTREAM) === 0 &&
+      (present.flags & CtFlag.CT_INITIATOR_HIGH) === side
+    )
+      return false;
+    this.#ct.set(key, {
+      ...decodeCtEntry(Buffer.alloc(ctEntrySize)),
+      ...fields,
+      flags: side | CtFlag.CT_REPLIED | (fields.flags ?? 0),
+      answered: 1,
+      way: CtWay.WAY_NETFILTER,
+      expires: tickNow() + LIFETIME_TICKS[protocol === TCP ? 'tcp' : 'others'],
+    });
+    return true;
   }
 
   /** Changes fields of a TCP or UDP connection, if its entry still exists. */

@@ -45,6 +45,7 @@ export class Traffic {
   readonly onCounts = new Listeners<[readonly TrafficCount[]]>();
   readonly #object: Pick<DatapathObject, 'maps' | 'isMigrating'>;
   #missed = 0;
+  readonly #added: TrafficCount[] = [];
 
   constructor(object: Pick<DatapathObject, 'maps' | 'isMigrating'>) {
     this.#object = object;
@@ -56,13 +57,18 @@ export class Traffic {
    */
   take(): TrafficCount[] {
     if (this.#object.isMigrating) return [];
-    const counts: TrafficCount[] = [];
+    const counts = this.#added.splice(0);
     for (const [key, count] of this.#takeEntriesOf(this.#endTurn())) {
       if (key.flags & EdgeFlag.EDGE_MISSED) this.#missed += count.opened;
       else counts.push(toTrafficCount(key, count));
     }
     if (counts.length > 0) this.onCounts.emit(counts);
     return counts;
+  }
+
+  /** Counts what the programs have not seen. The next `take` returns it. */
+  add(count: TrafficCount): void {
+    this.#added.push(count);
   }
 
   /** Returns the number of packets that could not be counted so far because the map was full. */

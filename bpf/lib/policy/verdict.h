@@ -261,9 +261,6 @@ static __always_inline int flow_continue(struct context *context, struct ct_entr
 		context->outcome.is_refused = !context->ct.reply;
 		return context->ct.reply ? 0 : DROP_LEFT_PROXY;
 	}
-	/* The agent has added this entry for a connection that is older than the programs on its bridge. */
-	if (!entry->generation && context->packet.tuple.scope)
-		context->ct.counted = EDGE_OPENED | EDGE_ACCEPTED;
 	flow_record();
 	traffic_note_decided(/* is_new */ false);
 	return bpf_map_update_elem(&weir_ct, &context->ct.key, &context->scratch.entry, BPF_EXIST)
