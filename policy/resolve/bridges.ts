@@ -18,9 +18,8 @@ export function bridgeEntries(
   if (!isRestricted && !rules.some((rule) => restricts(rule, direction)))
     return [{ direction, peer: PEER_OPEN, protocol: 0, port: 0, portBits: 0, verdict: 'allow', rule: 0 }];
   if (direction === 'egress') return [];
-  const denials = rules.flatMap(({ items, number: rule }) =>
-    items.ingress
-      .filter(deniesMachines)
+  const denials = rules.flatMap(({ items, authenticated, number: rule }) =>
+    [...items.ingress.filter(deniesMachines), ...authenticated.ingress.filter(authenticatesAddresses)]
       .flatMap(({ ports }) => ports)
       .map((ports): PolicyEntry => ({ direction, peer: PEER_HIDDEN, ...ports, verdict: 'deny', rule })),
   );
@@ -35,4 +34,9 @@ function restricts({ rule, items, authenticated }: CompiledRule, direction: Dire
 function deniesMachines({ verdict, peers }: CompiledItem): boolean {
   const isHost = (id: number): boolean => id === RESERVED.host || id === RESERVED['remote-node'];
   return verdict === 'deny' && (peers.ranges.length > 0 || peers.ids.some(isHost));
+}
+
+/** No address outside is ever authenticated, so an item that requires this of a range denies that range. */
+function authenticatesAddresses({ authentication, peers }: CompiledItem): boolean {
+  return authentication !== 'disabled' && peers.ranges.length > 0;
 }
