@@ -5,7 +5,7 @@
  * The file is a tree of pages. A transaction writes new pages, and then one of the two first ones, the "meta" pages, with
  * the new root. So the tree of the newer meta page is whole, unless further transactions reuse its pages during the read.
  */
-import { closeSync, openSync, readSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 
 const MAGIC = 0xed0c_daed;
 /** The sizes of a page's header, of an element in it, and of a bucket's header. */
@@ -23,7 +23,9 @@ interface Meta {
 }
 
 /** The buffer is kept, because a new one for each read of several megabytes would cost more than the read. */
-let content = Buffer.alloc(0);
+let buffer = Buffer.alloc(0);
+/** The part of it that the last read has filled. */
+let content = buffer;
 
 function readNumber(bytes: Buffer, at: number): number {
   return bytes.readUIntLE(at, 6);
@@ -54,7 +56,9 @@ function readSnapshot(path: string): Meta {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       const meta = readMeta(fd);
       const size = meta.pages * meta.pageSize;
-      if (content.length < size) content = Buffer.allocUnsafeSlow(size);
+      if (fstatSync(fd).size < size) throw new Error('it is cut short');
+      if (buffer.length < size) buffer = Buffer.allocUnsafeSlow(size);
+      content = buffer.subarray(0, size);
       readSync(fd, content, 0, size, 0);
       if (readMeta(fd).transaction === meta.transaction) return meta;
     }
