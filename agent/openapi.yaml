@@ -4014,6 +4014,9 @@ components:
           type: array
           items: { type: string }
           description: 'Up to ten names that have resolved to an external address for containers with DNS rules; absent if none'
+        hidden:
+          type: boolean
+          description: Set for a client that Docker hides from a container on one of its bridges. It counts as the world, whoever has `ip`
         lastContainer: { $ref: '#/components/schemas/LastContainer' }
         node:
           { type: string, description: Host of the container; absent if it is no container of this cluster }

@@ -12,7 +12,7 @@
  */
 import { type api, TCP } from '../base/core/index.ts';
 import { CtState, DropReason, EventType } from '../bpf/index.ts';
-import { labelledCluster, isMeshIdentity } from '../base/identity/index.ts';
+import { labelledCluster, isMeshIdentity, RESERVED } from '../base/identity/index.ts';
 import { CT_STATES, DIRECTIONS, OBSERVATION_POINTS, POLICY_MATCHES } from './event.ts';
 import type { EventEnds, FlowEvent } from './event.ts';
 import { type FlowKind, assembleFlow, type Occurrence } from './occurrence.ts';
@@ -37,6 +37,8 @@ export interface FlowNames {
   container(endpoint: number, address: string, identity: number): FlowContainer | undefined;
   /** Returns the numbers that the datapath has for an address. `endpoint` is 0 if it is not one of this host. */
   partyAt(address: string): { endpoint: number; identity: number };
+  /** Whether a client of an endpoint, which has the identity of the world at this address, is hidden by Docker. */
+  isHidden?(address: string, server: number): boolean;
   /** Whether an address is on another host, to which the path is encrypted. */
   isEncrypted(address: string): boolean;
   /** Returns the service that has an address. */
@@ -119,12 +121,26 @@ export function encryptionField(
   return ends.some((end) => isRemoteContainer(end) && names.isEncrypted(end.ip)) ? { encrypted: true } : {};
 }
 
+/** The address of a hidden client is that of the gateway or of a container, but the rules for these do not apply to it. */
+function hiddenClient(event: Packet, isSource: boolean, names: FlowNames): api.FlowPeer | undefined {
+  const identity = isSource ? event.sourceIdentity : event.destinationIdentity;
+  if (identity !== RESERVED.world) return undefined;
+  const [ip, server] = isSource
+    ? [event.source, event.destinationEndpoint]
+    : [event.destination, event.sourceEndpoint];
+  return names.isHidden?.(ip, server)
+    ? { ip, identity, labels: names.identityLabels(identity), hidden: true }
+    : undefined;
+}
+
 /** Returns one end of a packet with its names: container, labels, service, or else DNS names. */
 export function toFlowPeer(event: Packet, side: 'source' | 'destination', names: FlowNames): api.FlowPeer {
   const isSource = side === 'source';
-  const peer = isSource
-    ? namedPeer(event.source, event.sourceEndpoint, event.sourceIdentity, names)
-    : namedPeer(event.destination, event.destinationEndpoint, event.destinationIdentity, names);
+  const peer =
+    hiddenClient(event, isSource, names) ??
+    (isSource
+      ? namedPeer(event.source, event.sourceEndpoint, event.sourceIdentity, names)
+      : namedPeer(event.destination, event.destinationEndpoint, event.destinationIdentity, names));
   if (hasPorts(event.protocol)) peer.port = isSource ? event.sourcePort : event.destinationPort;
   // This is the server: the source of a reply, or the destination of any other packet.
   if (isSource === (event.ctState === CtState.CT_REPLY)) addService(peer, event.service, names);

@@ -377,6 +377,8 @@ export interface FlowPeer {
   serviceName?: string;
   /** Up to ten names that have resolved to an external address for containers with DNS rules; absent if none */
   dnsNames?: string[];
+  /** Set for a client that Docker hides from a container on one of its bridges. It counts as the world, whoever has `ip` */
+  hidden?: boolean;
   lastContainer?: LastContainer;
   /** Host of the container; absent if it is no container of this cluster */
   node?: string;

@@ -23,7 +23,7 @@ import {
   type RequestEvent,
   type SeenConnection,
 } from '../../observe/index.ts';
-import type { Distance, RequestFilter } from '../../policy/index.ts';
+import { type Distance, isOutside, type RequestFilter } from '../../policy/index.ts';
 import type { ConnectionFlow } from './filters.ts';
 import { shortPeer } from './peers.ts';
 import { allowsHost } from './requests.ts';
@@ -58,6 +58,15 @@ function containerAt({ endpoints, remote }: EndNames, address: string): Named | 
   return named && isWritable(named) ? named : undefined;
 }
 
+/** Returns the container at one end, unless policy has taken it for the host or, at one of Docker's bridges, the world. */
+function seenContainer(names: EndNames, flow: FlowEnds, end: 'source' | 'destination'): Named | undefined {
+  const identity = flow[`${end}Identity`];
+  const container = identity === RESERVED.host ? undefined : containerAt(names, flow[end]);
+  const isBridgedEnd = ({ isBridged, addresses }: Endpoint): boolean =>
+    isBridged === true && (addresses.includes(flow.source) || addresses.includes(flow.destination));
+  return container && isOutside(identity) && names.endpoints().some(isBridgedEnd) ? undefined : container;
+}
+
 /**
  * Returns the names of both ends of a connection, and whether L7 rules apply to it. `direction` chooses the subject:
  * the client for egress, and the server for ingress. Returns undefined if a container is not known yet.
@@ -80,7 +89,7 @@ export function nameEnds(
  */
 function endDistance(names: EndNames, flow: FlowEnds): Distance {
   if ([flow.sourceIdentity, flow.destinationIdentity].includes(RESERVED['remote-node'])) return 'near';
-  const [client, server] = [containerAt(names, flow.source), containerAt(names, flow.destination)];
+  const [client, server] = [seenContainer(names, flow, 'source'), seenContainer(names, flow, 'destination')];
   return client?.networks.some((network) => server?.networks.includes(network)) ? 'near' : 'far';
 }
 
@@ -96,7 +105,7 @@ function findNamedEnds(
   const subject = names.endpoints().find(({ endpointId }) => endpointId === subjectEndpointId)?.owner;
   if (subject === undefined || subject.containerName === '') return undefined;
   const own = namedBy(subject.containerName, subject.labels);
-  const container = identity === RESERVED.host ? undefined : containerAt(names, address);
+  const container = seenContainer(names, event, direction === 'egress' ? 'destination' : 'source');
   // The endpoint number 0 means that this end is not a container of this host.
   const isAway = event.sourceEndpoint === 0 || event.destinationEndpoint === 0;
   if (container !== undefined) return { ...withPeer(own, container), ...(isAway && { isAway }) };
@@ -130,8 +139,8 @@ export function endsOfRequest(
   names: ConnectionSources,
   event: RequestEvent,
 ): (ConnectionEnds & Pick<SeenConnection, 'direction'>)[] {
-  const client = event.sourceIdentity === RESERVED.host ? undefined : containerAt(names, event.source);
-  const server = containerAt(names, event.destination);
+  const client = seenContainer(names, event, 'source');
+  const server = seenContainer(names, event, 'destination');
   if (client !== undefined && server !== undefined) return endsBetween(client, server);
   return (['egress', 'ingress'] as const).flatMap((direction) => {
     const ends = findNamedEnds(names, event, direction);

@@ -31,10 +31,12 @@ function timeText({ time }: api.Flow): string {
 
 function peerName({
   containerName,
+  hidden,
   composeProject,
   serviceName,
   dnsNames,
 }: api.FlowPeer): string | undefined {
+  if (hidden) return '(hidden by Docker)';
   if (containerName === undefined) return serviceName ?? dnsNames?.[0];
   // A pod's name already begins with its namespace.
   return composeProject === undefined || containerName.includes('/')

@@ -20,6 +20,7 @@ export interface LineOptions {
  */
 function peerName(peer: api.FlowPeer): string {
   const { containerName, serviceName, dnsNames = [], labels, ip } = peer;
+  if (peer.hidden) return 'world, hidden by Docker';
   const reserved = labels.find((label) => label.startsWith('reserved:'));
   const [dnsName, ...others] = dnsNames;
   if (dnsName !== undefined) return others.length === 0 ? dnsName : `${dnsName} and others`;

@@ -9,6 +9,7 @@
 import { labelWithoutCredentials } from '../../base/core/index.ts';
 import { labelledCluster } from '../../base/identity/index.ts';
 import type { Datapath, Endpoint } from '../../network/datapath/index.ts';
+import { isOutside } from '../../policy/index.ts';
 import type { FlowContainer } from '../flow.ts';
 import { namedBy } from '../named-by.ts';
 
@@ -110,6 +111,8 @@ export class FlowContainers {
     if (number !== 0) return this.#ofEndpoint(this.#byNumber.get(number));
     const local = this.endpointAt(address);
     if (local === undefined) return this.#ofRemote(address, identity);
+    // For a weir network, a container on a bridge is an address outside, which no rule can name otherwise.
+    if (local.isBridged && isOutside(identity)) return undefined;
     return this.#exists(local) || local.owner?.identity === identity ? this.#ofEndpoint(local) : undefined;
   }
 

@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
+import type { Endpoint } from '../../network/datapath/index.ts';
 import { PolicyRevisions } from '../../network/index.ts';
 import type { Rule } from '../../policy/index.ts';
+import { toFlowPeer } from '../flow.ts';
+import { sampleEvent } from '../sample.test-support.ts';
 import { FlowContainers } from './flow-containers.ts';
 import { flowNames } from './flow-names.ts';
 import { ResolvedNames } from './resolved-names.ts';
@@ -67,4 +71,41 @@ test('removes old revisions', () => {
   assert.equal(revisions.revisionOf(20), 0);
   assert.deepEqual(revisions.ruleLabels(1, 20), []);
   assert.deepEqual(revisions.ruleLabels(1, revisions.revisionOf(30)), ['name=r30']);
+});
+
+test("a client that Docker hides has the name of neither the host nor its address's container", () => {
+  const endpoints = [1, 2].map((endpointId) =>
+    sketchOf<Endpoint>({
+      key: `${endpointId}`,
+      endpointId,
+      isBridged: true,
+      addresses: [`172.18.1.${endpointId}`],
+      owner: { containerName: 'web', identity: 300, labels: [] },
+    }),
+  );
+  const containers = new FlowContainers({
+    endpoints: { list: () => endpoints, get: (key) => endpoints.find((each) => each.key === key) },
+    remotes: () => new Map(),
+    node: 'one',
+    nodeAt: () => undefined,
+  });
+  containers.update();
+  const identityAt = (address: string): number => (address === '172.18.0.1' ? 1 : 2);
+  const names = flowNames({ ...sources, containers, identityAt }, new PolicyRevisions());
+  const client = (source: string, sourceIdentity = 2, destinationEndpoint = 1): unknown => {
+    const peer = toFlowPeer(
+      sampleEvent({ source, sourceIdentity, sourceEndpoint: 0, destinationEndpoint }),
+      'source',
+      names,
+    );
+    return peer.containerName ?? peer.hidden;
+  };
+  assert.deepEqual(
+    [client('172.18.0.1'), client('172.18.1.2'), client('172.18.1.2', 300)],
+    [true, true, 'web'],
+  );
+  assert.deepEqual(
+    [client('172.18.0.1', 1), client('203.0.113.1'), client('172.18.1.2', 2, 9)],
+    [undefined, undefined, undefined],
+  );
 });

@@ -7,6 +7,7 @@
  * that the agent reads in one go, without yielding to other work.
  */
 import { labelWithoutCredentials, systemClock } from '../../base/core/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import { dropReason } from '../../bpf/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 import type { PolicyRevisions } from '../../network/index.ts';
@@ -65,6 +66,7 @@ function dnsNameLookup({ containers, resolved, dnsNames }: FlowNameSources): Flo
 export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions): FlowNames {
   const { containers } = sources;
   const clock = new WallClock(systemClock);
+  const isHost = cachedForBatch((address: string) => sources.identityAt(address) === RESERVED.host);
   const defaultDeny = {
     ingress: cachedForBatch((identity: number) => sources.defaultDeny(identity, 'ingress')),
     egress: cachedForBatch((identity: number) => sources.defaultDeny(identity, 'egress')),
@@ -76,6 +78,9 @@ export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions):
       if (local === undefined) return { endpoint: 0, identity: sources.identityAt(address) };
       return { endpoint: local.endpointId, identity: local.owner?.identity ?? 0 };
     }),
+    isHidden: (address, server) =>
+      containers.endpoint(server)?.isBridged === true &&
+      (containers.endpointAt(address) !== undefined || isHost(address)),
     isEncrypted: cachedForBatch(sources.isEncrypted),
     serviceName: sources.serviceAt,
     dnsNames: dnsNameLookup(sources),

@@ -74,6 +74,9 @@ export const LABEL_METHODS = `GET HEAD POST PUT PATCH DELETE OPTIONS CONNECT TRA
 /** The most names that a flow has for an address. */
 export const MAX_DNS_NAMES = 10;
 
+const OPENED_FOR_HIDDEN =
+  'this port to all clients outside, because this one is hidden by Docker. For a narrower rule, publish the port on 127.0.0.1 and allow host, or run weir adopt';
+
 const DNS_NAME = /^(?=.{1,253}$)([a-z\d_][-a-z\d_]{0,62}\.)+[a-z][-a-z\d]{0,62}$/;
 const PATH = /^\/[!-~]{0,199}$/;
 /** Matches a path with a dot segment or a broken escape. No rule's pattern matches such a path. */
@@ -198,6 +201,9 @@ function addressedPart(
   prefix: string,
   select: typeof serviceSelector,
 ): Part {
+  // The address of a hidden client is not its own, and no rule on addresses allows it.
+  if (peer.hidden)
+    return { text: 'world', fields: { [`${prefix}Entities`]: ['world'] }, others: [OPENED_FOR_HIDDEN] };
   const entity = hostEntity(peer);
   if (entity !== undefined)
     return { text: entity, fields: { [`${prefix}Entities`]: [entity] }, others: openedEntity(entity) };

@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { RESERVED } from '../../base/identity/index.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
+import { type ConnectionSources, nameEnds } from './ends.ts';
+import type { ConnectionFlow } from './filters.ts';
+
+test('suggests world for a client that Docker hides, though it has the address of a container', () => {
+  const endpoints = ['client', 'web'].map((containerName, at) => ({
+    endpointId: at + 1,
+    isBridged: true as const,
+    addresses: [`172.18.0.${at + 2}`],
+    owner: { containerName, labels: [] },
+  }));
+  const sources = sketchOf<ConnectionSources>({ endpoints: () => endpoints, filtersOf: () => [] });
+  const flow = sketchOf<ConnectionFlow>({
+    source: '172.18.0.2',
+    destination: '172.18.0.3',
+    destinationEndpoint: 2,
+    destinationIdentity: 301,
+  });
+  const peers = [300, RESERVED.world].map(
+    (sourceIdentity) => nameEnds(sources, { ...flow, sourceIdentity }, 'ingress')?.peer,
+  );
+  assert.deepEqual(peers, ['client', 'world']);
+});
