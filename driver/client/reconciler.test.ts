@@ -5,7 +5,7 @@ import { silentLog, Supervisor } from '../../base/core/index.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import type { EndpointFacts } from '../../network/endpoint/index.ts';
 import type { DockerEvent, DockerNetwork, DockerEndpoint } from './docker-client.ts';
-import { type FakeHost, fakeHost } from '../../network/endpoint/host.test-support.ts';
+import { type FakeHost, fakeHost, joinBridge } from '../../network/endpoint/host.test-support.ts';
 import { Reconciler } from './reconciler.ts';
 
 /** Docker's view, which the test changes. Requests fail while `isAway`. */
@@ -243,4 +243,14 @@ test('the events of a container that starts and ends describe no other endpoint'
   for (const action of ['start', 'destroy'])
     view.emit({ type: 'container', action, id: 'other', attributes: { 'weir.service': 'web:80' } });
   assert.equal(list.mock.callCount(), 0);
+});
+
+test('follows a missed rename on a bridge, and keeps an endpoint that Docker does not list there', async () => {
+  const { host, view, lost, reconciler } = await setUp();
+  await joinBridge(host, 1);
+  await reconciler.reconcile();
+  view.nets.push({ id: 'b1', name: 'b1' });
+  view.dockerEndpoints = [dockerEndpoint('web', 'front')];
+  await reconciler.reconcile();
+  assert.deepEqual([host.endpoints.list()[0]?.containerName, lost], ['front', []]);
 });

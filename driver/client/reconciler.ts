@@ -103,7 +103,16 @@ export class Reconciler {
       const members = known.endpoints.filter((endpoint) => endpoint.networkId === network.id);
       isSettled = (await this.#compareNetwork(network, members, present)) && isSettled;
     }
+    for (const { id } of networks.bridges()) await this.#compareNames(id);
     return isSettled;
+  }
+
+  /** Follows missed renames on one of Docker's bridges. Its endpoints end with their ports, so none is removed here. */
+  async #compareNames(bridgeId: string): Promise<void> {
+    const { docker, endpoints } = this.#options;
+    const listed = await this.#request((signal) => docker.endpoints(bridgeId, signal));
+    for (const { containerId, containerName } of listed ?? [])
+      if (containerId && containerName) await endpoints.rename(containerId, containerName);
   }
 
   /**

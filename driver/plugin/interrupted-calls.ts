@@ -20,8 +20,8 @@ export interface InterruptedCallsOptions {
  */
 export async function removeInterrupted({ ipam, endpoints, log }: InterruptedCallsOptions): Promise<void> {
   ipam.expectLeaks();
-  for (const { key, state, ipv4, ipv6 } of endpoints.list().filter(isOfDocker))
-    if (state === 'creating')
+  for (const { key, state, ipv4, ipv6, port } of endpoints.list().filter(isOfDocker))
+    if (state === 'creating' && port === undefined)
       try {
         await endpoints.remove(key);
         await ipam.releaseLost([ipv4, ipv6]);

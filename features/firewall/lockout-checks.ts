@@ -47,7 +47,13 @@ interface Sources {
   config: Pick<NetworkConfig, 'masqueradePorts'>;
   log: Log;
   datapath: {
-    endpoints: { list(): { addresses: readonly string[]; owner?: { identity: number } | undefined }[] };
+    endpoints: {
+      list(): {
+        addresses: readonly string[];
+        isBridged?: boolean | undefined;
+        owner?: { identity: number } | undefined;
+      }[];
+    };
   };
   hostFirewall: HostFirewall;
   questions: Pick<Questions, 'others' | 'ask'>;
@@ -195,8 +201,10 @@ export class Lockout {
 
   #containerAt(address: string): Peer | undefined {
     const { datapath, labelsOf } = this.#parts;
-    const id = datapath.endpoints.list().find(({ addresses }) => addresses.includes(address))
-      ?.owner?.identity;
+    // The firewall knows a container on one of Docker's bridges only by its address.
+    const id = datapath.endpoints
+      .list()
+      .find(({ addresses, isBridged }) => !isBridged && addresses.includes(address))?.owner?.identity;
     return id === undefined ? undefined : { id, labels: labelsOf(id) };
   }
 }

@@ -43,7 +43,9 @@ function denialTest({ config, hostFirewall, datapath }: Sources): (connection: T
     .filter(({ ifindex }) => bridges.some(({ index }) => index === ifindex))
     .map(({ destination }) => parseCidr(destination));
   const isBridged = (address: string): boolean => subnets.some((subnet) => cidrContains(subnet, address));
-  const containers = new Set(datapath.endpoints.list().flatMap(({ addresses }) => addresses));
+  const containers = new Set(
+    datapath.endpoints.list().flatMap((each) => (each.isBridged ? [] : each.addresses)),
+  );
   const ranges = masqueradeRanges(config.masqueradePorts);
   return ({ protocol, source, destination, newDestination }) => {
     if (containers.has(source.address) || source.address.startsWith('127.')) return false;

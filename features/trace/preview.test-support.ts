@@ -61,8 +61,8 @@ function sourcesWith(connections: Connection[]): PreviewSources {
       ports: { list: () => [{ key: 'web', protocol: 'tcp', port: 8080 }] },
       conntrack: { list: () => Promise.resolve(connections) },
       overlay: { list: () => new Map() },
-      object: { maps: { endpoint: new Map(), ipcache: new Map(), node: new Map() } },
-      ipcache: { sources: { cluster: ['10.210.0.0/16'], nodes: [] } },
+      object: { maps: { endpoint: new Map(), bridged: new Map(), ipcache: new Map(), node: new Map() } },
+      ipcache: { sources: { cluster: ['10.210.0.0/16'], nodes: [], host: [] } },
       enforcement: {
         declared: [],
         ofKubernetes: [],
@@ -79,7 +79,7 @@ function sourcesWith(connections: Connection[]): PreviewSources {
     hostConnections: () => Promise.resolve(TO_HOST),
     learnedNames: { list: () => [{ name: 'api.example', address: NAMED }] },
     identities: { list: () => [300, 301, 302].map((id) => ({ id, labels: LABELS.get(id), endpoints: 1 })) },
-    networks: { list: () => [{ name: 'app' }, { name: 'inner' }] },
+    networks: { list: () => [{ name: 'app' }, { name: 'inner' }], bridges: () => [] },
     config: { masqueradePorts: { first: 61_000, last: 65_535 }, nodeName: 'one', nodeLabels: [] },
     labelsOf: (id: number) => LABELS.get(id) ?? [],
   });

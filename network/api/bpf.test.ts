@@ -11,7 +11,9 @@ const SAME_NETWORK = 0xffff_ffff;
 function datapathWith(maps: Record<string, unknown>, more: object = {}): Datapath {
   const typed = Object.entries(maps).map(([name, entries]) => [name, { entries: () => entries }]);
   const none = { entries: () => [] };
-  const object = { maps: { policy: none, ipcache: none, endpoint: none, ...Object.fromEntries(typed) } };
+  const object = {
+    maps: { policy: none, ipcache: none, endpoint: none, bridged: none, ...Object.fromEntries(typed) },
+  };
   return sketchOf<Datapath>({ object, policyMap: { generation: 5 }, endpoints: { list: () => [] }, ...more });
 }
 

@@ -172,7 +172,8 @@ function endpointEntries(datapath: Datapath): api.BpfEndpoint[] {
   const names = new Map(
     datapath.endpoints.list().map((endpoint) => [endpoint.ifindex, endpoint.hostInterface]),
   );
-  return [...datapath.object.maps.endpoint.entries()].map(([address, entry]) => ({
+  const { endpoint, bridged } = datapath.object.maps;
+  return [...endpoint.entries(), ...bridged.entries()].map(([address, entry]) => ({
     address,
     endpoint: entry.id,
     identity: entry.identity,

@@ -437,7 +437,7 @@ export class Datapath {
 
   /** Describes the subnets whose packets a routing rule of the host sends somewhere other than to their containers. */
   divertedRoutes(): string[] {
-    const addresses = this.endpoints.list().flatMap((endpoint) => endpoint.addresses);
+    const addresses = this.endpoints.list().flatMap((each) => (each.isBridged ? [] : each.addresses));
     const subnets = (this.#options.subnets?.() ?? []).map(({ cidr }) => cidr);
     const uplink = this.#options.hostRouting === 'direct' ? undefined : this.uplinks.current[0]?.ifindex;
     return divertedRoutes(this.netlink, addresses, subnets, uplink);

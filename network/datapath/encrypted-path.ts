@@ -20,8 +20,11 @@ export function isEncryptedPath(maps: Pick<Maps, 'ipcache' | 'node'>, address: s
  * Whether an address counts as authenticated: its packets either never leave this host or arrive through WireGuard.
  * That holds for this host, for its containers, and for containers of hosts to which the path is encrypted.
  */
-export function isAuthenticated(maps: Pick<Maps, 'endpoint' | 'ipcache' | 'node'>, address: string): boolean {
-  if (maps.endpoint.get(address) !== undefined) return true;
+export function isAuthenticated(
+  maps: Pick<Maps, 'endpoint' | 'bridged' | 'ipcache' | 'node'>,
+  address: string,
+): boolean {
+  if ((maps.endpoint.get(address) ?? maps.bridged.get(address)) !== undefined) return true;
   const { identity, flags = 0 } = maps.ipcache.get({ prefixLength: 128, address }) ?? {};
   if (identity === RESERVED.host) return true;
   return (flags & IpcacheFlag.IPCACHE_REMOTE) !== 0 && isEncryptedPath(maps, address);

@@ -98,7 +98,11 @@ function firewall(datapath: Datapath): api.Component {
     };
   }
   const hasFloating = datapath.floating.list().length > 0;
-  const status = hostRoutingStatus(datapath.hostRouting, hasFloating, datapath.endpoints.list().length > 0);
+  const status = hostRoutingStatus(
+    datapath.hostRouting,
+    hasFloating,
+    datapath.endpoints.list().some(({ isBridged }) => !isBridged),
+  );
   // A floating address can move only if the cluster has other hosts.
   const canMove = hasFloating && (datapath.hosts.facts?.size ?? 0) > 0;
   const message = canMove && status.state === 'ok' ? tcpTrackingWarning() : undefined;

@@ -344,3 +344,15 @@ export async function restarted({ records }: FakeHost, membership?: Membership):
   await host.endpoints.restore();
   return host;
 }
+
+/** Connects the container `web` to Docker's bridge `bNUMBER`, as the endpoint `web-bNUMBER`. */
+export async function joinBridge(
+  { networks, endpoints }: FakeHost,
+  number: number,
+): ReturnType<Endpoints['join']> {
+  const ids = { networkId: `b${number}`, endpointId: `web-b${number}` };
+  const port = { name: `veth${number}`, ifindex: 100 + number, gatewayMac: '02:00:00:00:00:01', mtu: 1500 };
+  await networks.addBridge({ id: ids.networkId, name: ids.networkId, internal: false, pools: [] });
+  await endpoints.create({ ...ids, addresses: { ipv4: `172.18.${number}.2` }, port });
+  return endpoints.join({ ...ids, sandbox: '/ns/web', container: containerOf('web') });
+}

@@ -130,11 +130,12 @@ export class Networks {
       this.#bridges.set((value as Network).id, value as Network);
   }
 
-  /** Adds one of Docker's own bridges, unless it is known. Durable when it resolves. */
+  /** Adds one of Docker's own bridges, unless it is known. Durable when it resolves. Rejects with NETWORK_EXISTS. */
   addBridge(
     bridge: Pick<Network, 'id' | 'name' | 'internal' | 'pools' | 'gateway4' | 'gateway6'>,
   ): Promise<void> {
     return this.#locks.run(bridge.id, async () => {
+      requireOtherName(bridge.name, this.list());
       if (this.#bridges.has(bridge.id)) return;
       const network: Network = { ...bridge, group: this.#freeGroup(), isolation: 'network', ports: 'ignore' };
       this.#bridges.set(network.id, network);
@@ -165,6 +166,7 @@ export class Networks {
       const known = this.#byId.get(request.id);
       if (known !== undefined) return known;
       const network = this.#plan(request);
+      requireOtherName(network.name, this.bridges());
       // The network is added before it is stored, so that a concurrent call cannot use the same network group or
       // gateway.
       this.#install(network);
@@ -436,4 +438,16 @@ export class Networks {
     for (let group = COMMON_GROUP + 1; group <= LAST_GROUP; group++) if (!taken.has(group)) return group;
     throw new HostError('NETWORKS_EXHAUSTED', `this host already has ${MAX_NETWORKS} weir networks`);
   }
+}
+
+/** Rules know a network by its name, so those for a weir network would also admit the containers of a bridge with its name. */
+function requireOtherName(name: string | undefined, others: readonly Network[]): void {
+  if (name !== undefined && others.some((other) => other.name === name))
+    throw new UserError(
+      'NETWORK_EXISTS',
+      `a bridge of Docker and a weir network cannot both have the name ${name}`,
+      {
+        hint: 'give one of them another name',
+      },
+    );
 }

@@ -104,9 +104,8 @@ export const datapathSubsystem = defineSubsystem({
     noteReservedPorts(config.masqueradePorts, config.runDir);
     followChanges(datapath, inputs);
     const status = datapathChecks(datapath, enlargedMaps);
-    const comparisons = hostRulesComparisons(
-      datapath.hostRouting,
-      () => datapath.endpoints.list().length > 0,
+    const comparisons = hostRulesComparisons(datapath.hostRouting, () =>
+      datapath.endpoints.list().some(({ isBridged }) => !isBridged),
     );
     return { datapath, status, comparisons, restore: () => datapath.start(), close: () => datapath.close() };
   },

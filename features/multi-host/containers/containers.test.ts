@@ -41,7 +41,7 @@ async function openHost(context: TestContext) {
         overlay: { add: (address) => void connected.add(address) },
       },
       nameMap: { setContainer: () => {} },
-      networks: { list: () => [NETWORK], find: () => NETWORK, groupOf: () => 7 },
+      networks: { list: () => [NETWORK], bridges: () => [], find: () => NETWORK, groupOf: () => 7 },
       backends: { update: async () => {} },
       health: { onChange: new Listeners(), isLost: () => false },
       cluster: {

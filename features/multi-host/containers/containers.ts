@@ -384,6 +384,13 @@ export class OwnContainers {
     return { mesh: names.filter((name) => labels.includes(networkLabel(name))) };
   }
 
+  #bridgesField(labels: readonly string[]): Pick<SharedContainer, 'bridges'> {
+    const { networks } = this.#options;
+    const names = networks.bridges().flatMap(({ name }) => name ?? []);
+    const bridges = names.filter((name) => labels.includes(networkLabel(name)));
+    return bridges.length === 0 ? {} : { bridges };
+  }
+
   /** Returns a container's DNS aliases on a network, cached per endpoint. Sets `lacksAliases` if they are not known yet. */
   #findAliases(
     endpoint: Endpoint,
@@ -416,6 +423,7 @@ export class OwnContainers {
         ...(aliases && { aliases }),
         network,
         ...this.#meshField(networkId, labels),
+        ...this.#bridgesField(labels),
         identity,
         labels,
         host,

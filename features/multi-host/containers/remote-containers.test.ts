@@ -153,3 +153,10 @@ test('a claimed address is in force at once, and stays so when the background re
     'add new 10.0.1.299 7 7',
   );
 });
+
+test('disconnects a container on a bridge that has the name of a cluster-wide network', async () => {
+  const { change } = open();
+  const on = async (bridge: string) =>
+    (await change('one/10.0.0.2', container('web', { bridges: [bridge] })))[0];
+  assert.deepEqual([await on('own'), await on('shop')], ['add web 10.0.0.2 7 7', 'remove 10.0.0.2']);
+});

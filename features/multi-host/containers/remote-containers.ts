@@ -179,6 +179,12 @@ export class RemoteContainers {
       .filter((group) => group !== 0);
     const { datapath, log } = this.#options;
     try {
+      // Its labels would make it a member of the cluster's network with that name.
+      const namesake = container.bridges?.find((bridge) => known.has(bridge));
+      if (namesake !== undefined) {
+        datapath.overlay.remove(address);
+        throw new Error(`${name} is on a bridge with the name of the cluster-wide network ${namesake}`);
+      }
       datapath.overlay.add(address, { name, identity, labels, host, network: groupOf(network), groups });
       this.#failed.delete(address);
     } catch (error) {

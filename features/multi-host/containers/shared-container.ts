@@ -37,6 +37,8 @@ export interface SharedContainer {
   network: string;
   /** The names of all mesh networks of the container. They are set only if `network` is a mesh network. */
   mesh?: readonly string[];
+  /** The networks in `labels` that are Docker's own bridges on the container's host. */
+  bridges?: readonly string[];
   identity: number;
   /** Labels of the identity. */
   labels: readonly string[];

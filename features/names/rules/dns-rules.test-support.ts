@@ -67,7 +67,9 @@ function hostWith({ rule, ingress, noWorld, audit, hasSecret, labels: more = [] 
           },
         ],
       },
-      object: { maps: { endpoint: new Map([[LOCAL, {}]]), ipcache: new Map(), node: new Map() } },
+      object: {
+        maps: { bridged: new Map(), endpoint: new Map([[LOCAL, {}]]), ipcache: new Map(), node: new Map() },
+      },
       ipcache: { sources: { host: [HOST], nodes: [] } },
       uplinks: { leadsInside: (address) => address === INSIDE },
       audit: false,

@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { appHost, fakeHost, joinBridge, restarted } from './host.test-support.ts';
+
+test('a container on a bridge and an internal weir network has one identity, and the isolation of each', async () => {
+  const host = await appHost({ internal: true });
+  await host.run('web-db', 'n-db', '10.210.0.5', '/ns/web');
+  const routes = host.routing.list();
+  assert.deepEqual((await joinBridge(host, 1)).routing, []);
+  assert.deepEqual(host.routing.list(), routes);
+  const [own, bridged] = ['web-db', 'web-b1'].map((key) => host.datapath.owners.get(key));
+  assert.ok(own && bridged);
+  assert.equal(own.identity, bridged.identity);
+  assert.deepEqual(
+    [own.groups, own.noWorld, own.isMultihomed],
+    [[host.networks.groupOf('db')], true, undefined],
+  );
+  assert.deepEqual([bridged.groups, bridged.noWorld], [[host.networks.groupOf('b1')], false]);
+  assert.deepEqual([...new Set(host.addressOwners)], ['10.210.0.5 web']);
+});
+
+test('25 bridges do not count towards the eight weir networks of a container, and survive a restart', async () => {
+  const host = fakeHost();
+  const join = async (at: number): Promise<unknown> => {
+    await host.network(`n${at}`, {}, { pool: `10.210.${at}.0/24` });
+    host.runtime.addEndpoint(`e${at}`, `n${at}`, 'web');
+    return host.run(`e${at}`, `n${at}`, `10.210.${at}.5`, '/ns/web');
+  };
+  for (let at = 0; at < 24; at++) await joinBridge(host, at);
+  for (let at = 0; at < 8; at++) await join(at);
+  await joinBridge(host, 24);
+  const { datapath } = await restarted(host);
+  assert.equal(datapath.owners.size, 33);
+  for (const [key, { groups }] of datapath.owners) assert.equal(groups.length, key.startsWith('e') ? 8 : 1);
+  await assert.rejects(join(8), /8|eight/);
+});
+
+test('a bridge and a weir network cannot have the same name, whichever comes first', async () => {
+  const { networks } = await appHost();
+  const bridge = { id: 'b', internal: false, pools: [] };
+  await assert.rejects(networks.addBridge({ ...bridge, name: 'app' }), { code: 'NETWORK_EXISTS' });
+  await networks.addBridge({ ...bridge, name: 'shop' });
+  const own = { name: 'shop', runtime: 'weir', spec: {} as never };
+  const options = { isolation: 'network', ports: 'publish' } as const;
+  await assert.rejects(networks.create({ ...bridge, id: 'n', gateways: {}, options, own }), {
+    code: 'NETWORK_EXISTS',
+  });
+});
