@@ -246,3 +246,4 @@ export {
   STREAM_TYPES,
 } from './requests/operations.ts';
 export { LEARN_ITEM } from './declared/implied-rules.ts';
+export { findBridgePath } from './verdict/bridge-path.ts';

@@ -120,7 +120,7 @@ const parts: Sources = sketchOf<Sources>({
     },
   },
   policy: { revision: 4 },
-  networks: { list: () => networks },
+  networks: { list: () => networks, bridges: () => [] },
   connections: { since: () => [], resolved: { all: () => [] } },
   history: { connectionsCoverage: () => ({ seconds: 1, reason: 'started' }) },
   endpoints: { list: () => [view] },

@@ -9,7 +9,7 @@ import type { Datapath } from '../../network/datapath/index.ts';
 import type { Endpoints, Networks } from '../../network/endpoint/index.ts';
 import type { AddressSources, EndpointSources } from '../../network/index.ts';
 import type { ServiceRegistry } from '../../network/service/index.ts';
-import type { PolicyLabelsMode, ProxyLimits, SecretLookup } from '../../policy/index.ts';
+import type { PolicyLabelsMode, ProxyLimits, SecretLookup, TraceQuery } from '../../policy/index.ts';
 import type { BlockLists, DomainLists } from '../block/index.ts';
 import type { HostConnection, HostFirewall } from '../firewall/index.ts';
 import type { LearnedNames } from '../names/index.ts';
@@ -31,6 +31,7 @@ export interface ParsedTrace extends api.TraceRequest {
   isHeld?: boolean;
   /** Set if the source is a container of another host, which masquerades it with its own address. */
   isMasqueraded?: boolean;
+  client?: TraceQuery['client'];
   /** Set if the result of a denial should have `advice`: the label entries that would allow it. */
   wantsAdvice?: boolean;
 }
@@ -41,7 +42,7 @@ export interface ReportSources {
   cluster: { nodes: { list(): { name: string; isLocal: boolean; labels?: string[] }[] } } | undefined;
   datapath: Pick<Datapath, 'endpoints' | 'enforcement' | 'ipcache' | 'object' | 'overlay'>;
   identities: Pick<IdentityAllocator, 'list'>;
-  networks: Pick<Networks, 'list'>;
+  networks: Pick<Networks, 'list' | 'bridges'>;
   secrets: { get: SecretLookup };
   meshSettings: Pick<MeshSettings, 'self' | 'peers'> | undefined;
 }
@@ -98,7 +99,7 @@ export interface TraceSources extends EndpointSources, EdgeSources {
   secrets: { get: SecretLookup };
   requests: { limits(): ProxyLimits };
   services: Pick<ServiceRegistry, 'list'>;
-  networks: Pick<Networks, 'list' | 'isSpanned'>;
+  networks: Pick<Networks, 'list' | 'bridges' | 'isSpanned'>;
   /** Undefined on a single host. */
   containers: Pick<ClusterContainers, 'others' | 'servicesElsewhere'> | undefined;
 }

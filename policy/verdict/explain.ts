@@ -13,6 +13,7 @@ import type { CompiledItem, CompiledPolicy, CompiledRule } from '../resolve/comp
 import { entryCovers, PEER_ANY, PEER_DNS } from '../resolve/entry.ts';
 import { classifyPeer, hasPolicy, isOtherMachine, type PolicyContext } from '../resolve/isolation.ts';
 import { SubjectPolicy } from '../resolve/resolve.ts';
+import { bridgeNotes } from './bridge-path.ts';
 import type { NetworkVerdict, Probe, SideDecision, SideTrace, TraceQuery, TraceResult } from './query.ts';
 import { requestReason } from './request-trace.ts';
 import { formatLabels } from './trace-peers.ts';
@@ -36,6 +37,7 @@ export function reasonFor({ verdict, probes, sides }: Outcome): string {
       parts.push(`${side.direction} ${probes[at]?.text}: ${sideReason(side, decision)}${hint}`);
     }
   }
+  parts.push(...sides.flatMap(({ bridges }) => bridgeNotes(bridges, verdict === 'denied')));
   return [...new Set(parts)].join('; ');
 }
 
@@ -72,6 +74,8 @@ function outsideMeshReason({ subject, direction }: SideTrace): string {
 function sideReason(side: SideTrace, decision: SideDecision): string {
   if (side.isOutsideMesh) return outsideMeshReason(side);
   if (side.deniedAsInternal) {
+    if (side.bridges.isCut === true)
+      return 'a container on a bridge reaches a weir network only through a published port of the host';
     if (side.peer.id === RESERVED.host)
       return 'the network has the gateway mode isolated: no traffic from or to the host';
     const party = side.direction === 'egress' ? 'source' : 'destination';

@@ -12,6 +12,7 @@ import type { Direction, Verdict } from '../resolve/entry.ts';
 import type { Peer } from '../resolve/isolation.ts';
 import type { Resolution } from '../resolve/resolve.ts';
 import type { SecretLookup } from '../secret-use.ts';
+import type { BridgePath } from './bridge-path.ts';
 
 export interface TracePort {
   /** Destination port, or ICMP type. */
@@ -64,6 +65,15 @@ export interface TraceQuery {
    * connect unencrypted.
    */
   path?: Path;
+  /**
+   * For a port that Docker publishes. `hidden`: the destination cannot see the client. `known`: both ends see each
+   * other's identity, whichever networks they are on.
+   */
+  client?: 'hidden' | 'known' | undefined;
+  /** The `--internal` networks, also among Docker's bridges. */
+  internalNetworks?: ReadonlySet<string>;
+  /** An address of the destination. A weir network knows a container on a bridge only by that. */
+  destinationAddress?: string | undefined;
 }
 
 /**
@@ -169,6 +179,8 @@ export interface SideTrace {
   audited: boolean;
   /** The path to the peer's host; undefined if the peer is on this host. */
   path: Path | undefined;
+  /** Which ends use one of Docker's own bridges. */
+  bridges: BridgePath;
 }
 
 /** A port of the query with the IANA protocol numbers to check. */

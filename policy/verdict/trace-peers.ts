@@ -31,6 +31,8 @@ const WORLD_CIDRS: Partial<Record<ReservedName, string>> = {
 /** Network for both sides if neither names one. Docker does not allow this name, so it cannot collide. */
 const COMMON_NETWORK = '(common)';
 
+export const WORLD: Peer = { id: RESERVED.world, labels: ['reserved:world'] };
+
 export interface TracePeers {
   source: Peer;
   destination: Peer;
@@ -100,11 +102,11 @@ function reservedPeer(policy: CompiledPolicy, name: string): Peer {
 }
 
 /** Returns the identity of the longest matching CIDR in the policy, else the world. */
-function externalPeer(policy: CompiledPolicy, text: string): Peer {
+export function externalPeer(policy: CompiledPolicy, text: string): Peer {
   const cidr = parseCidr(text);
   const enclosing = policy.cidrs.map(parseCidr).filter((range) => cidrContains(range, cidr));
   const longest = enclosing.toSorted((a, b) => b.length - a.length)[0];
-  if (longest === undefined) return { id: RESERVED.world, labels: ['reserved:world'] };
+  if (longest === undefined) return WORLD;
   return { id: 0x100_0001, labels: [`cidr:${longest.text}`], cidr: longest.text };
 }
 

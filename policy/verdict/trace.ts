@@ -22,6 +22,7 @@ import {
 } from '../resolve/isolation.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
 import { resolve } from '../resolve/resolve.ts';
+import { findBridgePath } from './bridge-path.ts';
 import { explain, otherClusterSide, type Outcome, policyReasonFor, reasonFor } from './explain.ts';
 import type {
   Path,
@@ -36,7 +37,7 @@ import type {
   TraceResult,
 } from './query.ts';
 import { decideRequests, requestPorts, listRequestRules } from './request-trace.ts';
-import { type TracePeers, resolveTracePeers } from './trace-peers.ts';
+import { externalPeer, type TracePeers, resolveTracePeers, WORLD } from './trace-peers.ts';
 
 export const PROTOCOLS = {
   TCP: [TCP],
@@ -119,12 +120,29 @@ interface Evaluation {
   network: string | undefined;
 }
 
-function evaluate(policy: CompiledPolicy, peers: TracePeers, evaluation: Evaluation): SideTrace[] {
-  const { source, destination, context } = peers;
-  const { probes, query, sameNetwork } = evaluation;
+/** Returns egress and ingress, each with the peer that it sees. */
+function bothSides(
+  policy: CompiledPolicy,
+  peers: TracePeers,
+  evaluation: Evaluation,
+): [SideTrace, SideTrace] {
+  const { source, destination } = peers;
+  const { query, network } = evaluation;
   const published = usesPublishedPorts(source, evaluation) ? publishedKeys(query) : new Set<string>();
-  const egress = traceSide('egress', source, destination, published);
-  const ingress = traceSide('ingress', destination, source, published);
+  const bridges = findBridgePath(peers, query, network);
+  const [client, server] = bridges.isHidden
+    ? [WORLD, externalPeer(policy, query.destinationAddress ?? '0.0.0.0/0')]
+    : [source, destination];
+  return [
+    traceSide('egress', source, server, { published, bridges }),
+    traceSide('ingress', destination, client, { published, bridges }),
+  ];
+}
+
+function evaluate(policy: CompiledPolicy, peers: TracePeers, evaluation: Evaluation): SideTrace[] {
+  const { context } = peers;
+  const { probes, query, sameNetwork } = evaluation;
+  const [egress, ingress] = bothSides(policy, peers, evaluation);
   const sides = [egress, ingress].filter(({ direction }) => direction === (query.side ?? direction));
   for (const side of sides) {
     side.sameNetwork = sameNetwork;
@@ -164,8 +182,9 @@ function isOutsideMesh(
   return isMeshIdentity(peer.id) && !networks.some((each) => context.isMesh?.(each));
 }
 
-/** Whether a network's options block the connection before policy applies: `--internal`, or the gateway mode `isolated`. */
-function isKeptInside({ direction, peer: { id } }: SideTrace, query: TraceQuery): boolean {
+/** Whether a network blocks the connection before policy: by `--internal`, the gateway mode `isolated`, or its driver. */
+function isKeptInside({ direction, peer: { id }, bridges }: SideTrace, query: TraceQuery): boolean {
+  if (bridges.isCut === true) return direction === 'ingress';
   if (query.isIsolated === true && (id === RESERVED.host || isOtherMachine(id))) return true;
   return direction === 'egress'
     ? query.sourceInternal === true && isOtherMachine(id)
@@ -190,7 +209,7 @@ function traceSide(
   direction: Direction,
   subject: Peer,
   peer: Peer,
-  published: ReadonlySet<string>,
+  shared: Pick<SideTrace, 'published' | 'bridges'>,
 ): SideTrace {
   return {
     direction,
@@ -203,7 +222,7 @@ function traceSide(
     sameNetwork: false,
     deniedAsInternal: false,
     isOutsideMesh: false,
-    published,
+    ...shared,
     audited: false,
     path: undefined,
   };
@@ -224,7 +243,7 @@ function decideSides(sides: readonly SideTrace[], to: Destination, query: TraceQ
 }
 
 function decideProbe(
-  { direction, peer, sameNetwork, resolution, published, path }: SideTrace,
+  { direction, peer, sameNetwork, resolution, published, path, bridges }: SideTrace,
   { port, protocol }: Destination,
   asked: TraceQuery,
   client: SideDecision | undefined,
@@ -237,6 +256,8 @@ function decideProbe(
     protocol,
     port,
     published: published.has(`${protocol} ${port}`),
+    bridged: bridges[direction],
+    hidden: direction === 'ingress' && bridges.isHidden === true,
     isAuthenticated: path !== 'clear',
   };
   const decision = decide(resolution.entries, query);

@@ -11,8 +11,33 @@ import type { TraceSources } from '../sources.ts';
 export const isWildcard = (address: string): boolean => address === '0.0.0.0' || address === '::';
 export const isLoopback = (address: string): boolean => /^(127\.|::1$)/.test(address);
 
-export function listFrontends({ datapath }: Pick<TraceSources, 'datapath'>): Frontend[] {
-  return [...datapath.ports.frontends(), ...datapath.balancer.frontends(), ...datapath.balancer.nodePorts()];
+export interface HostFrontend extends Frontend {
+  /** Set if Docker publishes the port, for a container on one of its bridges. */
+  isOfDocker?: true;
+}
+
+/** The map also has an entry for the container's end of each port, which is left out. */
+export function dockerFrontends({ datapath }: Pick<TraceSources, 'datapath'>): HostFrontend[] {
+  const bridged = new Set(
+    datapath.endpoints.list().flatMap(({ isBridged, addresses }) => (isBridged ? addresses : [])),
+  );
+  if (bridged.size === 0) return [];
+  return [...datapath.object.maps.published.entries()]
+    .filter(([, target]) => bridged.has(target.address))
+    .map(([key, { address, port }]) => ({
+      ...key,
+      targets: [{ address, port, weight: 1 }],
+      isOfDocker: true,
+    }));
+}
+
+export function listFrontends({ datapath }: Pick<TraceSources, 'datapath'>): HostFrontend[] {
+  return [
+    ...datapath.ports.frontends(),
+    ...datapath.balancer.frontends(),
+    ...datapath.balancer.nodePorts(),
+    ...dockerFrontends({ datapath }),
+  ];
 }
 
 export function hasPort(

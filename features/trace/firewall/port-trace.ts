@@ -6,18 +6,19 @@
  * one that moves between hosts.
  */
 import { type api, ipFamily } from '../../../base/core/index.ts';
-import type { Frontend } from '../../../network/datapath/index.ts';
 import { strictness } from '../cluster/merge.ts';
 import { traceContainers } from '../cluster/trace-policy.ts';
 import { labelsOfParty } from '../host/party.ts';
 import { traceHere } from '../host/trace-here.ts';
-import type { Trace } from '../result.ts';
+import { type Trace, withReason } from '../result.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
+import { traceBridgedPort } from './bridge-ports.ts';
 import { readFirewallState, sourceBlocks } from './edge.ts';
 import { traceFirewall } from './firewall-trace.ts';
 import {
   fitsFamily,
   hasPort,
+  type HostFrontend,
   isLoopback,
   isWildcard,
   listFrontends,
@@ -50,7 +51,7 @@ export function isFloating({ datapath }: TraceSources, destination: api.TracePar
  * Returns the published ports that a connection reaches. A port that is bound to one address takes precedence over the
  * same port on all addresses.
  */
-function frontendsAt(sources: TraceSources, query: PortQuery, dport: api.TracePort): Frontend[] {
+function frontendsAt(sources: TraceSources, query: PortQuery, dport: api.TracePort): HostFrontend[] {
   const address = partyAddress(query.destination);
   const family = address === undefined ? partyRange(query.source)?.family : ipFamily(address);
   const all = listFrontends(sources).filter((each) => hasPort(each, dport) && fitsFamily(each, family));
@@ -101,7 +102,11 @@ async function traceUnpublished(sources: TraceSources, query: PortQuery): Promis
 }
 
 /** Traces a published port: the policy of its backends and, for an outside client, the block lists and the host firewall. */
-async function tracePublished(sources: TraceSources, query: PortQuery, frontend: Frontend): Promise<Trace> {
+async function tracePublished(
+  sources: TraceSources,
+  query: PortQuery,
+  frontend: HostFrontend,
+): Promise<Trace> {
   const dport = toTracePort(frontend, frontend.port);
   const place = frontend.isFloating ? `the floating address ${frontend.address}` : 'the host';
   const title = `${dport.port}/${dport.protocol} of ${place} is a published port`;
@@ -126,6 +131,8 @@ async function tracePublished(sources: TraceSources, query: PortQuery, frontend:
   }
   const source = query.isInside ? [] : labelsOfParty(sources, query.source, []);
   const listed = sourceBlocks(sources, source, [dport], false).reduce(withStep, result);
+  if (frontend.isOfDocker && query.isInside)
+    return withReason(result, `${title} of Docker; ${result.reason}`);
   if (query.isInside || !sources.hostFirewall.policy.isEnforced)
     return withStep(listed, {
       verdict: 'none',
@@ -143,23 +150,28 @@ async function tracePublished(sources: TraceSources, query: PortQuery, frontend:
 async function traceTargets(
   sources: TraceSources,
   query: PortQuery,
-  frontend: Frontend,
+  frontend: HostFrontend,
 ): Promise<Trace | undefined> {
   const results: Trace[] = [];
-  for (const { address, port } of frontend.targets.slice(0, MAX_TARGETS)) {
+  for (const target of frontend.targets.slice(0, MAX_TARGETS)) {
+    const { address, port } = target;
+    // docker-proxy relays the clients of the other address family.
+    const isHidden = frontend.isOfDocker && ipFamily(frontend.address) !== ipFamily(address);
     const toTarget = {
       ...query,
       destination: { address },
       dports: [toTracePort(frontend, port)],
       isPublished: true,
       relay: sources.config.nodeName,
+      ...(isHidden && { client: 'hidden' as const }),
     };
     const containerName = sources.endpoints
       .list()
       .find(({ ipv4, ipv6 }) => ipv4 === address || ipv6 === address)?.containerName;
+    const bridged = query.isInside ? await traceBridgedPort(sources, query, frontend, target) : undefined;
     results.push({
       ...(containerName && { destination: { containerName } }),
-      ...(await traceContainers(sources, toTarget)),
+      ...(bridged ?? (await traceContainers(sources, toTarget))),
     });
   }
   return results.length === 0 ? undefined : strictestResult(results);

@@ -22,7 +22,7 @@ import { askHost, traceContainers } from '../cluster/trace-policy.ts';
 import { warnOfPartialAdvice } from '../host/advice.ts';
 import { toApiResult, type Trace } from '../result.ts';
 import type { MeshTraceSources, ParsedTrace, TraceSources } from '../sources.ts';
-import { partyAddress } from './host-ports.ts';
+import { isLoopback, partyAddress } from './host-ports.ts';
 import { isFloating, strictestResult, tracePort } from './port-trace.ts';
 import { withStep } from './steps.ts';
 
@@ -65,7 +65,9 @@ export async function tracePolicy(sources: MeshTraceSources, asked: ParsedTrace)
 }
 
 async function traceInCluster(sources: TraceSources, request: ParsedTrace): Promise<Trace> {
-  if (isThisHost(sources, request.destination)) return traceToHost(sources, request);
+  const isToLocalhost =
+    isThisHost(sources, request.source) && isLoopback(partyAddress(request.destination) ?? '');
+  if (isToLocalhost || isThisHost(sources, request.destination)) return traceToHost(sources, request);
   // Also without a host firewall, only that host knows its block lists, and where its published ports lead.
   const node = nodeAt(sources, partyAddress(request.destination));
   if (node === undefined) return traceContainers(sources, request);

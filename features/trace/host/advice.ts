@@ -139,7 +139,7 @@ function toFlow({ query, names }: TracedConnection, direction: Direction): api.F
   if (dport === undefined || dports.length > 1 || dport.protocol.startsWith('ICMP')) return undefined;
   // For other requests, an entry without their details would allow much more than was traced.
   if (request !== undefined && (request.kind !== 'http' || request.body !== undefined)) return undefined;
-  const source = toFlowPeer(query.source, names.source);
+  const source = query.client === 'hidden' ? HIDDEN_CLIENT : toFlowPeer(query.source, names.source);
   const destination = toFlowPeer(query.destination, names.destination);
   if (source === undefined || destination === undefined) return undefined;
   return {
@@ -151,6 +151,8 @@ function toFlow({ query, names }: TracedConnection, direction: Direction): api.F
     ...(request && { request: { kind: 'http', method: request.method, path: request.path, host: '' } }),
   };
 }
+
+const HIDDEN_CLIENT: api.FlowPeer = { ip: '', identity: 0, labels: [], hidden: true };
 
 /** The fields of a flow on which the advice does not depend. */
 const UNUSED_FIELDS = {

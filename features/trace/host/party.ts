@@ -5,7 +5,7 @@
  */
 import { type api, cidrContains, ipFamily, parseCidr, UserError } from '../../../base/core/index.ts';
 import { selectEndpoints, selectIdentity } from '../../../network/endpoint/index.ts';
-import { RESERVED } from '../../../base/identity/index.ts';
+import { NETWORK_LABEL, RESERVED } from '../../../base/identity/index.ts';
 import type { TraceSources } from '../sources.ts';
 import { HostSnapshot } from './snapshot.ts';
 
@@ -97,6 +97,16 @@ export function isAudited(
 ): boolean {
   const matching = partyEndpoints(party, endpoints);
   return datapath.audit || (matching.length > 0 && matching.every(({ policy }) => policy.audit));
+}
+
+/** Whether the labels are those of a container, and all its networks pass a test. */
+export function isOnlyOn(labels: readonly string[], test: (network: string) => boolean): boolean {
+  const networks = labels.filter((label) => label.startsWith(`${NETWORK_LABEL}=`));
+  return networks.length > 0 && networks.every((label) => test(label.slice(NETWORK_LABEL.length + 1)));
+}
+
+export function isOnlyOnBridges({ datapath }: TraceSources, labels: readonly string[]): boolean {
+  return isOnlyOn(labels, (network) => datapath.enforcement.context.isBridge?.(network) === true);
 }
 
 function labelsOfIdentity({ labelsOf }: TraceSources, identity: number): string[] {

@@ -5,7 +5,8 @@
  */
 import { type api, TCP, UDP } from '../../../base/core/index.ts';
 import { labelledCluster, isMeshIdentity, RESERVED } from '../../../base/identity/index.ts';
-import type { Peer } from '../../../policy/index.ts';
+import type { Connection } from '../../../network/datapath/index.ts';
+import { isOutside, type Peer } from '../../../policy/index.ts';
 import type { SnapshotSources } from '../sources.ts';
 
 const PROTOCOLS = { tcp: TCP, udp: UDP };
@@ -15,6 +16,7 @@ interface LocalAddress {
   peer: Peer;
   endpointId: number;
   containerName: string;
+  isBridged: boolean;
 }
 
 export class HostSnapshot {
@@ -28,9 +30,11 @@ export class HostSnapshot {
   readonly #names = new Map<number, Set<string>>();
   readonly #addresses = new Map<string, LocalAddress>();
   readonly #internal = new Set<number>();
+  readonly #ofHost: readonly string[];
 
   constructor({ endpoints, datapath, labelsOf }: SnapshotSources) {
     this.#labelsOf = labelsOf;
+    this.#ofHost = datapath.ipcache.sources.host;
     const known = new Map<number, Peer>();
     const peerOf = (id: number): Peer => {
       const peer = known.get(id) ?? { id, labels: labelsOf(id) };
@@ -40,9 +44,9 @@ export class HostSnapshot {
     peerOf(RESERVED.host);
     if (datapath.ipcache.sources.nodes.length > 0) peerOf(RESERVED['remote-node']);
     peerOf(RESERVED.world);
-    for (const { identity, ipv4, ipv6, endpointId = 0, containerName } of endpoints.list()) {
+    for (const { identity, ipv4, ipv6, endpointId = 0, containerName, port } of endpoints.list()) {
       if (identity === 0) continue;
-      const local = { peer: peerOf(identity), endpointId, containerName };
+      const local = { peer: peerOf(identity), endpointId, containerName, isBridged: port !== undefined };
       for (const address of [ipv4, ipv6]) if (address !== '') this.#addresses.set(address, local);
       const names = this.#names.get(identity) ?? new Set();
       this.#names.set(identity, containerName === '' ? names : names.add(containerName));
@@ -93,7 +97,7 @@ export class HostSnapshot {
    * another cluster, as `identity` says. Returns undefined for an external address.
    */
   peerAt(address: string, identity: number): Peer | undefined {
-    const local = this.#addresses.get(address);
+    const local = this.#localAt(address, identity);
     if (identity === RESERVED['remote-node'])
       return { id: identity, labels: this.#labelsOf(identity), cidr: address };
     return (
@@ -103,9 +107,25 @@ export class HostSnapshot {
     );
   }
 
+  /** Whether an address is that of a container on one of Docker's bridges. */
+  isBridged(address: string): boolean {
+    return this.#addresses.get(address)?.isBridged === true;
+  }
+
+  /** Whether a client counts as the world only because Docker has hidden it. */
+  hasHiddenClient({ source, sourceIdentity, destination }: Connection): boolean {
+    if (sourceIdentity !== RESERVED.world || !this.isBridged(destination)) return false;
+    return this.#addresses.has(source) || this.#ofHost.includes(source);
+  }
+
+  /** Between a bridge and a weir network, a container can count as an address outside. */
+  #localAt(address: string, identity: number): LocalAddress | undefined {
+    return isOutside(identity) ? undefined : this.#addresses.get(address);
+  }
+
   /** Returns the source or destination of a flow. */
   flowPeerOf(ip: string, identity: number, port: number | undefined): api.FlowPeer {
-    const { endpointId = 0, containerName = '' } = this.#addresses.get(ip) ?? {};
+    const { endpointId = 0, containerName = '' } = this.#localAt(ip, identity) ?? {};
     return {
       ip,
       ...(port !== undefined && { port }),

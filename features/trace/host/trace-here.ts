@@ -12,10 +12,9 @@
  *
  * The end of this file parses the HTTP, TLS or Kafka request that a trace can include, as with `--method` and `--path`.
  */
-import { type api, ipFamily, UserError } from '../../../base/core/index.ts';
-import { NETWORK_LABEL } from '../../../base/identity/index.ts';
+import { type api, ipFamily, parseCidr, UserError } from '../../../base/core/index.ts';
 import type { GatewayMode } from '../../../network/datapath/index.ts';
-import { selectEndpoints } from '../../../network/endpoint/index.ts';
+import { type Network, selectEndpoints } from '../../../network/endpoint/index.ts';
 import { endpointViews } from '../../../network/index.ts';
 import {
   KAFKA_API_KEYS,
@@ -32,6 +31,8 @@ import type { ParsedTrace, TraceSources } from '../sources.ts';
 import { withAdvice } from './advice.ts';
 import {
   isAudited,
+  isOnlyOn,
+  isOnlyOnBridges,
   labelsOfParty,
   networkOfParty,
   partyEndpoints,
@@ -39,8 +40,6 @@ import {
   resolvedParties,
 } from './party.ts';
 import { findPath } from './path.ts';
-
-const NETWORK_PREFIX = `${NETWORK_LABEL}=`;
 
 /** The connection to trace. Its field `request`, if set, is an HTTP, TLS or Kafka request inside that connection. */
 export interface HostQuery extends ParsedTrace {
@@ -96,16 +95,8 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
     ? sourceLabels.filter((label) => label !== 'reserved:remote-node')
     : sourceLabels;
   const destination = labelsOfParty(sources, request.destination, endpoints);
-  const internal = new Set(
-    networks.list().flatMap(({ name, internal }) => (internal && name !== undefined ? [name] : [])),
-  );
-  const isInternal = (labels: string[]): boolean => {
-    const networkLabels = labels.filter((label) => label.startsWith(NETWORK_PREFIX));
-    return (
-      networkLabels.length > 0 &&
-      networkLabels.every((label) => internal.has(label.slice(NETWORK_PREFIX.length)))
-    );
-  };
+  const targets = partyEndpoints(request.destination, endpoints);
+  const addresses = targets.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]);
   const destinationNetwork = request.destinationNetwork ?? networkOfParty(request.destination, endpoints);
   const asked = parseTracedRequest(request.request);
   const serverName = request.request?.serverName;
@@ -121,21 +112,20 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
     ...(request.side !== undefined && { side: request.side }),
     ...findPath(sources, request, { source, destination }),
     ...findGatewayFacts(sources, request, endpoints),
-    sourceInternal: isInternal(source),
-    destinationInternal: isInternal(destination),
+    ...findInternalFacts(sources, source, destination),
+    client: request.client,
+    destinationAddress: request.destination.address ?? addresses.find(Boolean),
     publishedPorts: request.isPublished ? request.dports : listPublishedPorts(sources, request.destination),
     sourceAudited: isAudited(sources, request.source, endpoints),
     destinationAudited: isAudited(sources, request.destination, endpoints),
   };
   // The block lists and the host firewall need to know how external clients reach the destination: through other hosts
   // too, if its network spans several, and without a published port, if its gateway mode allows that.
-  const targets = partyEndpoints(request.destination, endpoints);
-  const addresses = targets.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]);
   const isSpanned = targets.some(({ network }) => networks.isSpanned(network));
   const isDirectlyReachable = query.isRouted === true || query.isUnprotected === true;
   const edgeQuery = {
     ...request,
-    source: sourceLabels,
+    source: filteredSource(sources, sourceLabels, destination, partyEndpoints(request.source, endpoints)),
     destination,
     addresses,
     isRouted: isDirectlyReachable,
@@ -144,6 +134,33 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
   const result = withAdviceIfWanted(sources, request, { query, endpoints }, trace(compiled, query, context));
   // `otherCluster` is set if one end is a container of another cluster. Only container policy is traced for those.
   return result.otherCluster === undefined ? withHostFilters(sources, edgeQuery, result) : result;
+}
+
+/** weir isolates only its own internal networks, and Docker its internal bridges. */
+function findInternalFacts(
+  { networks }: TraceSources,
+  source: string[],
+  destination: string[],
+): Pick<TraceQuery, 'sourceInternal' | 'destinationInternal' | 'internalNetworks'> {
+  const internalNames = (all: Network[]): string[] =>
+    all.flatMap(({ name, internal }) => (internal && name) || []);
+  const own = internalNames(networks.list());
+  return {
+    sourceInternal: isOnlyOn(source, (name) => own.includes(name)),
+    destinationInternal: isOnlyOn(destination, (name) => own.includes(name)),
+    internalNetworks: new Set([...own, ...internalNames(networks.bridges())]),
+  };
+}
+
+/** Returns the labels that the host firewall sees. It knows a container on Docker's bridges only by its address. */
+function filteredSource(
+  sources: TraceSources,
+  labels: string[],
+  destination: string[],
+  [endpoint]: api.Endpoint[],
+): string[] {
+  if (destination.join() !== 'reserved:host' || !isOnlyOnBridges(sources, labels)) return labels;
+  return [endpoint ? `cidr:${parseCidr(endpoint.ipv4 || endpoint.ipv6).text}` : 'reserved:world'];
 }
 
 /**

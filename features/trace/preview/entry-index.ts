@@ -12,10 +12,13 @@ import {
   type CompiledPolicy,
   decide,
   type Direction,
+  findBridgePath,
   hasPolicy,
   openGroups,
   type Peer,
   PEER_ANY,
+  PEER_HIDDEN,
+  PEER_OPEN,
   type PolicyContext,
   type PolicyEntry,
   type Query,
@@ -74,10 +77,29 @@ export class EntryIndex {
   #sideEntries(direction: Direction, subject: Peer, peer: Peer): SideEntries {
     const sameNetwork = this.#shareNetwork(subject, peer);
     const peerIds = [...new Set([peer.id, classifyPeer(peer, sameNetwork), PEER_ANY])];
+    const bridged = this.#isBridged(direction, subject, peer, sameNetwork);
+    if (bridged) peerIds.push(PEER_OPEN, PEER_HIDDEN);
     const keys = peerIds.map((id) => `${subject.id} ${direction} ${id}`);
     const entries = keys.flatMap((key) => this.#entries.get(key) ?? []);
     const requests = keys.flatMap((key) => this.#requests.get(key) ?? []);
-    return { direction, subject, peer, sameNetwork, keys, entries, requests, rules: this.#policy.rules };
+    return {
+      direction,
+      subject,
+      peer,
+      sameNetwork,
+      bridged,
+      keys,
+      entries,
+      requests,
+      rules: this.#policy.rules,
+    };
+  }
+
+  /** Docker separates the containers of different bridges, which the default isolation of weir's networks stands for here. */
+  #isBridged(direction: Direction, subject: Peer, peer: Peer, sameNetwork: boolean): boolean {
+    if (hasPolicy(peer) && !sameNetwork) return false;
+    const [source, destination] = direction === 'egress' ? [subject, peer] : [peer, subject];
+    return findBridgePath({ source, destination, context: this.#context })[direction];
   }
 
   /** Whether two identities have a network group in common, closed networks excluded. */
@@ -99,6 +121,7 @@ export interface SideEntries {
   subject: Peer;
   peer: Peer;
   sameNetwork: boolean;
+  bridged: boolean;
   /** Keys of the entries in the index. */
   keys: string[];
   entries: PolicyEntry[];
@@ -106,13 +129,13 @@ export interface SideEntries {
   rules: CompiledPolicy['rules'];
 }
 
-export type Flow = Pick<Query, 'protocol' | 'port' | 'published' | 'isAuthenticated'>;
+export type Flow = Pick<Query, 'protocol' | 'port' | 'published' | 'hidden' | 'isAuthenticated'>;
 
 /** Whether both sides allow a connection. A side without a policy, such as the host or the world, allows everything. */
 export function isAllowed(sides: SideEntries[], flow: Flow): boolean {
-  return sides.every(({ direction, subject, peer, sameNetwork, entries }) => {
+  return sides.every(({ direction, subject, peer, sameNetwork, bridged, entries }) => {
     if (!hasPolicy(subject)) return true;
-    return decide(entries, { direction, peer, sameNetwork, ...flow }).verdict === 'allow';
+    return decide(entries, { direction, peer, sameNetwork, bridged, ...flow }).verdict === 'allow';
   });
 }
 

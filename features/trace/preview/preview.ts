@@ -19,7 +19,7 @@ import { HostSnapshot } from '../host/snapshot.ts';
 import type { PreviewSources } from '../sources.ts';
 import { HostComparison } from './host-change.ts';
 import { reportInSteps } from './report.ts';
-import { PolicyComparison, type RequestChange, type VerdictChange } from './verdict-change.ts';
+import { PolicyComparison, type RequestChange, type VerdictChange, WORLD } from './verdict-change.ts';
 
 /** The most items in each list of a preview. A first default-deny rule on a large host changes a million verdicts. */
 const MAX_LISTED = 1000;
@@ -209,6 +209,7 @@ function connectionEnds(
     // ICMP has its type in place of the port. `message` is that type, or 0 for an echo request and for other protocols.
     port: message || (ECHO_REQUEST.get(protocol) ?? destinationPort),
     published,
+    ...(snapshot.hasHiddenClient(connection) && { source: WORLD, hidden: true }),
   };
 }
 
@@ -277,7 +278,7 @@ async function changedConnections(
   const ofContainers = new Map(snapshot.peers.map((container) => [container, comparison.of({ container })]));
   return (await hostConnections()).flatMap(({ protocol, source, destination }) => {
     // With the identity 0 ("not known"), `peerAt` finds only a container of this host, by its address.
-    const container = snapshot.peerAt(source.address, 0);
+    const container = snapshot.isBridged(source.address) ? undefined : snapshot.peerAt(source.address, 0);
     const isClusterHost = hostFirewall.isClusterHost(source.address);
     const isMasqueraded = masqueraded.some(({ first, last }) => source.port >= first && source.port <= last);
     const client: Client = { source: source.address, isClusterHost, isMasqueraded };

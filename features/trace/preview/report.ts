@@ -47,7 +47,7 @@ function buildReport(
     ],
     identities: used.map((identity) => ({ ...identity, internal: internal.has(identity.id) })),
     remote: [...remote].map(([id, labels]) => ({ id, labels, endpoints: 0, internal: false })),
-    networks: networks.list().flatMap(({ name }) => name ?? []),
+    networks: [...networks.list(), ...networks.bridges()].flatMap(({ name }) => name ?? []),
     clusters: clusterNames(sources.meshSettings),
     containerRanges: datapath.ipcache.sources.cluster,
     hasOthers: datapath.ipcache.sources.nodes.length > 0,

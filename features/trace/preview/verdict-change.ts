@@ -232,6 +232,8 @@ export interface LiveConnection {
   port: number;
   /** Whether the connection uses a published port of the host. */
   published?: boolean;
+  /** Whether Docker hides the client of a container on one of its bridges. */
+  hidden?: boolean;
   /**
    * Whether the connection satisfies a rule that requires authentication: both ends are on this host, or the path is
    * encrypted. If it is absent, every peer counts as authenticated, except external addresses and other hosts.
@@ -239,7 +241,7 @@ export interface LiveConnection {
   isAuthenticated?: boolean;
 }
 
-const WORLD: Peer = { id: RESERVED.world, labels: ['reserved:world'] };
+export const WORLD: Peer = { id: RESERVED.world, labels: ['reserved:world'] };
 
 /** Finds the longest CIDR for an address with one map lookup per prefix length. */
 class CidrLookup {
@@ -268,8 +270,8 @@ class CidrLookup {
 }
 
 function decidingLabels(sides: SideEntries[], flow: Flow): string[] {
-  const labels = sides.flatMap(({ direction, peer, sameNetwork, entries, rules }) => {
-    const { rule } = decide(entries, { direction, peer, sameNetwork, ...flow });
+  const labels = sides.flatMap(({ direction, peer, sameNetwork, bridged, entries, rules }) => {
+    const { rule } = decide(entries, { direction, peer, sameNetwork, bridged, ...flow });
     return rules[rule - 1]?.rule.labels ?? [];
   });
   return [...new Set(labels)];
