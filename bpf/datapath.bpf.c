@@ -334,10 +334,15 @@ int from_proxy(struct __sk_buff *skb)
 	struct context *context = context_begin(skb, DIRECTION_INGRESS);
 	int reason;
 
-	/* other packets are from the network stack of that namespace, such as neighbour discovery */
-	if (!context || parse(skb) || context->packet.tuple.source_port != bpf_htons(DNS_PORT))
+	if (!context || parse(skb))
 		return TC_ACT_SHOT;
-	reason = proxy_reply(skb, context);
+	/* other packets are from the network stack of that namespace, such as neighbour discovery */
+	if (context->packet.tuple.source_port == bpf_htons(DNS_PORT))
+		reason = proxy_reply(skb, context);
+	else if (context->packet.tuple.destination_port == bpf_htons(DNS_PORT))
+		reason = port_enter(skb);
+	else
+		return TC_ACT_SHOT;
 	return reason ? drop(skb, DIRECTION_INGRESS, reason) : context->outcome.action;
 }
 

@@ -115,6 +115,7 @@ export class Bridges {
     this.#watch = undefined;
     // A port that still has its programs would drop the packets of one that has lost them.
     maps.bridges.set(0, { ...maps.bridges.get(0)!, phase: BridgePhase.PHASE_PASSING });
+    this.#sources.holdQueries([]);
     releaseBridges();
     maps.published.replace([]);
     await Promise.all(endpoints.list().flatMap(({ key, port }) => (port ? endpoints.remove(key) : [])));

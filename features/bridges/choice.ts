@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { syncFolder, writeDurably } from '../../base/core/index.ts';
 import { Netlink } from '../../base/kernel/index.ts';
 import { ADMITTED, releasePort } from '../../network/datapath/index.ts';
+import { releaseDns } from './dns-filters.ts';
 import { Gate } from './gate.ts';
 import type { BridgesConfig } from './settings.ts';
 
@@ -35,13 +36,14 @@ export function gateAtBoot(config: Config): boolean {
   return true;
 }
 
-/** Removes the gate, and then the programs of all ports. Returns whether there was any of them. */
+/** Removes the gate, and then the programs of all ports and containers. Returns whether there was any of them. */
 export function releaseBridges(): boolean {
   const hadGate = new Gate().remove();
   const netlink = Netlink.open();
   try {
     const ports = netlink.links('veth').filter(({ group }) => group === ADMITTED);
     for (const { index } of ports) releasePort(netlink, index);
+    if (hadGate || ports.length > 0) releaseDns(netlink);
     return hadGate || ports.length > 0;
   } finally {
     netlink.close();

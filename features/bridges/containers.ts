@@ -7,6 +7,7 @@
  * container that cannot join, as with a mistake in its labels, stays behind the gate and is tried again.
  */
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import {
   prefixAround,
   describeError,
@@ -16,6 +17,7 @@ import {
   type Log,
   monotonicClock,
 } from '../../base/core/index.ts';
+import { BridgePhase } from '../../bpf/index.ts';
 import type { BridgeEndpoint, BridgeRecords, DockerBridge } from '../../driver/index.ts';
 import {
   ADMITTED,
@@ -38,6 +40,8 @@ export interface ContainerSources {
   runtime: Runtime;
   dockerd: DockerSettings;
   onStarting: Listeners;
+  /** Keeps the DNS queries in these network namespaces from Docker's server, which could forward them past the gate. */
+  holdQueries: (sandboxes: readonly string[]) => void;
   log: Log;
 }
 
@@ -67,6 +71,7 @@ export class BridgedContainers {
   readonly #waiting = new Map<string, Waiting>();
   /** The containers that are joining, by their network namespace. */
   readonly #joining = new Map<string, Promise<void>>();
+  #preparing: Promise<void> | undefined;
 
   constructor(sources: ContainerSources) {
     this.#sources = sources;
@@ -119,6 +124,7 @@ export class BridgedContainers {
     const due = new Groups<string, Identified>();
     for (const { port, endpoint } of found.filter((each) => !isForeign(each)))
       if (this.#noteWaiting(port, endpoint) && endpoint) due.add(endpoint.sandbox, { port, endpoint });
+    this.#holdQueries();
     for (const sandbox of due.keys().filter((each) => !this.#joining.has(each)))
       this.#joining.set(
         sandbox,
@@ -142,6 +148,23 @@ export class BridgedContainers {
         await networks.removeBridge(id);
   }
 
+  /** Holds the queries of the containers behind the gate, which does not exist yet while the rules are turned on. */
+  #holdQueries(): void {
+    const { datapath, holdQueries } = this.#sources;
+    if (datapath.object.maps.bridges.get(0)?.phase !== BridgePhase.PHASE_ENFORCING) return;
+    holdQueries(
+      this.waiting.flatMap(({ endpoint }) => (endpoint?.containerId ? this.#sandboxOf(endpoint) : [])),
+    );
+  }
+
+  /** Sets up DNS and relays in the containers that have joined, once for all that join together. */
+  #prepare(): Promise<void> {
+    return (this.#preparing ??= setImmediate().then(() => {
+      this.#preparing = undefined;
+      this.#sources.onStarting.emit();
+    }));
+  }
+
   /** Notes that a port waits. Returns whether to try it now. */
   #noteWaiting({ name: device }: BridgePort, endpoint: BridgeEndpoint | undefined): boolean {
     const now = monotonicClock.now();
@@ -157,10 +180,10 @@ export class BridgedContainers {
 
   /** Connects the new ports of one container. They are admitted together, when its identity has all their networks. */
   async #connect(ports: readonly Identified[]): Promise<void> {
-    const { datapath, onStarting } = this.#sources;
+    const { datapath } = this.#sources;
     try {
       for (const each of ports) if (each.endpoint.containerId !== undefined) await this.#join(each);
-      onStarting.emit();
+      await this.#prepare();
       for (const { port, endpoint } of ports) {
         // A step of a build has no labels, and passes without the programs.
         if (endpoint.containerId === undefined) datapath.netlink.setGroup(port.ifindex, ADMITTED);

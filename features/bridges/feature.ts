@@ -11,6 +11,7 @@ import {
   runtimeSubsystem,
   trafficSubsystem,
 } from '../../network/feature.ts';
+import { dockerDnsSubsystem } from '../names/feature.ts';
 import { Bridges } from './bridges.ts';
 import { CHOICE_FILE, releaseBridges } from './choice.ts';
 import { type BridgesConfig, bridgeSettings } from './settings.ts';
@@ -44,6 +45,7 @@ export const bridgesSubsystem = defineSubsystem({
     runtimeSubsystem,
     trafficSubsystem,
     endpointsSubsystem,
+    dockerDnsSubsystem,
   ],
   open: (inputs) => {
     const bridges = new Bridges({ ...inputs, log: inputs.log.child('driver') });

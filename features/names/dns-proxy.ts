@@ -50,10 +50,11 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
   let redirect: DnsRedirect | undefined;
   const rules = openRules(options);
   const gateways = new GatewayDns({ ...options, dnsRules: rules });
-  const datagrams = openDatagramProxy({ ...options, gateways, rules }, () => {
+  const opened = (): DnsRedirect => {
     if (redirect === undefined) throw new BugError('the DNS proxy is closed');
     return redirect;
-  });
+  };
+  const datagrams = openDatagramProxy({ ...options, gateways, rules }, opened);
   blockedNames.onChange.add(() => redirect?.setFiltering(blockedNames.isActive));
   const proxy = new DnsProxy({
     blockedNames,
@@ -67,6 +68,8 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
       const path = namespacePath(options, client);
       return path === undefined ? undefined : redirect?.connect(path, client, server);
     },
+    connectAtPort: (client, server) =>
+      isBridged(options, client) ? opened().connectAtPort(client, server) : undefined,
     redirect: (client, isOn) => redirect?.set(client, isOn),
     onResponse: (response, ends) => seen.report(response, ends),
   });
@@ -109,6 +112,10 @@ function namespacePath({ endpoints, runtime }: Options, client: string): string 
   return sandbox === undefined ? undefined : runtime.namespaceOf(sandbox);
 }
 
+function isBridged({ datapath }: Options, client: string): boolean {
+  return datapath.endpoints.withAddress(client)?.isBridged === true;
+}
+
 function openDatagramProxy(
   options: Options & { gateways: GatewayDns; rules: DnsRules },
   redirect: () => DnsRedirect,
@@ -117,6 +124,7 @@ function openDatagramProxy(
   return new DatagramProxy({
     port: DNS_PORT,
     listen: (server) => redirect().openDatagramsOf(server),
+    open: (_server, client) => (isBridged(options, client) ? redirect().openAtPort(client) : undefined),
     serverOf: (client) => redirect().serverOf(client),
     gatewayOf: (client, server) => gateways.of(client, server),
     rulesOf: (client, server) => rules.of(client, server, UDP),

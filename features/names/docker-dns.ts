@@ -19,12 +19,13 @@
  * container's interface on one network, and its `owner` is that container. A `Client` describes what one container
  * needs, and names the one endpoint under which its queries are checked.
  */
-import { statSync } from 'node:fs';
-import { remembering, type Subsystem, type Task } from '../../base/core/index.ts';
-import { DockerResolvers } from '../../network/datapath/index.ts';
+import { monotonicClock, remembering, type Subsystem, type Task } from '../../base/core/index.ts';
+import { detachResolver, DockerResolvers, isNamespace } from '../../network/datapath/index.ts';
 import type { Endpoint, Owner } from '../../network/datapath/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import { KernelError } from '../../base/kernel/index.ts';
+import { isOnlyOnDefaultBridge } from './default-bridge.ts';
+import { HeldQueries } from './held-queries.ts';
 import type { NamesOptions } from './options.ts';
 import { Replicas } from './replicas.ts';
 import { RestoredFilters } from './restored-filters.ts';
@@ -40,8 +41,10 @@ type DockerDnsOptions = ServingParts & NamesOptions & { replicas: Replicas };
 class DockerDns {
   readonly #options: DockerDnsOptions;
   readonly #served = new Map<string, ServedContainer>();
-  /** The number of attempts so far for each starting container. */
-  readonly #attempts = new Map<string, number>();
+  /** The number of attempts so far for each starting container, and the time of the last one. */
+  readonly #attempts = new Map<string, { count: number; at: number }>();
+  /** The network namespaces of the containers that wait for their rules on one of Docker's bridges. */
+  #waiting: readonly string[] = [];
   /** The network namespaces in which weir may have attached its DNS programs. */
   #sandboxes = new Set<string>();
   #restored = new RestoredFilters([]);
@@ -94,6 +97,19 @@ class DockerDns {
     return results.includes(false);
   }
 
+  /** Holds the queries of these containers until they have an endpoint, or are no longer listed. */
+  hold(sandboxes: readonly string[]): void {
+    const { datapath, endpoints, held } = this.#options;
+    const lacksRules = (sandbox: string): boolean =>
+      datapath.endpoints.select(endpoints.keysIn(sandbox)).every(({ owner }) => owner === undefined);
+    if (this.#waiting.some((each) => !sandboxes.includes(each) && lacksRules(each))) this.scope.noteChange();
+    this.#waiting = sandboxes;
+    for (const sandbox of sandboxes.filter(lacksRules)) {
+      this.#sandboxes.add(sandbox);
+      held.hold(sandbox);
+    }
+  }
+
   /** Stops answering. Queries that could bypass DNS rules or block lists then wait, and Docker answers the others. */
   close(): void {
     for (const served of this.#served.values()) served.close();
@@ -107,11 +123,12 @@ class DockerDns {
 
   /** Detaches from the containers that have left weir's networks, so that only Docker's server answers them again. */
   #detachOthers(clients: Client[]): void {
-    const { resolvers, runtime } = this.#options;
-    const sandboxes = new Set(clients.map(({ sandbox }) => sandbox));
-    for (const sandbox of this.#sandboxes) {
-      const path = sandboxes.has(sandbox) ? undefined : runtime.namespaceOf(sandbox);
-      if (path !== undefined) resolvers.detach(path);
+    const { held, runtime } = this.#options;
+    const sandboxes = new Set([...clients.map(({ sandbox }) => sandbox), ...this.#waiting]);
+    for (const sandbox of [...this.#sandboxes].filter((each) => !sandboxes.has(each))) {
+      const path = runtime.namespaceOf(sandbox);
+      if (path !== undefined) detachResolver(path);
+      held.release(sandbox);
     }
     this.#sandboxes = sandboxes;
   }
@@ -126,7 +143,8 @@ class DockerDns {
     const allowsDns = remembering((identity: number) => datapath.enforcement.allowsDns(identity));
     const usesNames = remembering((group: number) => nameMap.isUsedBy([group]));
     const needsNames = ({ groups }: Owner): boolean => blockedNames.isActive || groups.some(usesNames);
-    for (const { addresses, endpointId, owner } of due) {
+    for (const endpoint of due) {
+      const { addresses, endpointId, owner } = endpoint;
       if (owner === undefined || owner.lacksResolver === true) continue;
       const [address = ''] = addresses;
       const hasRules = !allowsDns(owner.identity) && this.#hasRules(owner, address);
@@ -142,9 +160,11 @@ class DockerDns {
         // A container has the identity `init` until its labels are known.
         isWaiting: hasRules && owner.identity === RESERVED.init,
         hasReplicas: inCluster.has(owner.containerId),
+        isBridged: endpoint.isBridged === true,
+        lacksServer: isOnlyOnDefaultBridge(endpoint, endpoints),
+        onWeir: endpoint.isBridged ? undefined : { address, owner },
       };
-      const other = clients.get(sandbox);
-      if (other === undefined || isPreferred(client, other)) clients.set(sandbox, client);
+      clients.set(sandbox, merge(client, clients.get(sandbox)));
     }
     return new Map([...clients.values()].map((client) => [clientKey(client), client]));
   }
@@ -156,7 +176,7 @@ class DockerDns {
 
   /**
    * Returns whether to enforce the rules of a container that may not resolve every name. The exception is a container
-   * whose rules have no DNS names, and which is also on a network of another driver. No rules apply on that network,
+   * whose rules have no DNS names, and which is also on a network such as a macvlan. No rules apply on that network,
    * but without DNS the container could reach machines there only by address.
    */
   #hasRules({ identity }: Owner, address: string): boolean {
@@ -171,9 +191,10 @@ class DockerDns {
   #setUp(key: string, client: Client): boolean | KernelError {
     const served = this.#served.get(key) ?? this.#newServedContainer(client);
     if (served === undefined) return this.#countAndCheckLate(client);
-    const result = client.needsAgent
-      ? this.#serve(key, served, client)
-      : this.#copyAnswers(key, served, client);
+    const result =
+      client.needsAgent && !client.lacksServer
+        ? this.#serve(key, served, client)
+        : this.#copyAnswers(key, served, client);
     return result instanceof KernelError && !isNamespace(served.path)
       ? this.#countAndCheckLate(client)
       : result;
@@ -184,8 +205,10 @@ class DockerDns {
     const isReady = this.#readServers(served, client) || this.#countAndCheckLate(client);
     const mustServeNow = isReady || client.isWaiting || this.#served.has(key);
     // A container that can resolve containers of other hosts is served before its DNS servers are known, because nginx
-    // resolves its upstreams once, as soon as it starts. Block lists must hold for such a first query too.
-    if (!mustServeNow && !client.hasReplicas && !this.#options.blockedNames.isActive) return false;
+    // resolves its upstreams once, as soon as it starts. Block lists must hold for such a first query too, and so
+    // must the rules of a container on a bridge, which may run already.
+    const isUrgent = client.hasReplicas || client.isBridged || this.#options.blockedNames.isActive;
+    if (!mustServeNow && !isUrgent) return false;
     this.#served.set(key, served);
     const error = update(served, client, isReady);
     if (error !== undefined) return mustServeNow && error;
@@ -194,7 +217,8 @@ class DockerDns {
 
   /** Leaves a container to Docker's server, and only copies its answers. The result is as for `#setUp`. */
   #copyAnswers(key: string, served: ServedContainer, client: Client): boolean | KernelError {
-    const error = update(served, client, true);
+    // A server that Docker starts later must get no query of a container with rules.
+    const error = update(served, client, !client.lacksServer);
     if (error !== undefined) return this.#countAndCheckLate(client) && error;
     this.#served.set(key, served);
     return true;
@@ -218,19 +242,13 @@ class DockerDns {
    */
   #countAndCheckLate(client: Client): boolean {
     const key = clientKey(client);
-    const attempts = (this.#attempts.get(key) ?? 0) + 1;
-    this.#attempts.set(key, attempts);
+    const { count = 0, at = -Infinity } = this.#attempts.get(key) ?? {};
+    const now = monotonicClock.now();
+    // The start of each other container causes an attempt too, which must not shorten the wait.
+    if (now - at > 0.9 * STARTING_MS) this.#attempts.set(key, { count: count + 1, at: now });
     this.scope.noteContainer(client.sandbox);
-    return attempts > MAX_ATTEMPTS;
+    return count >= MAX_ATTEMPTS;
   }
-}
-
-/**
- * Returns whether a path is a mounted namespace. A killed dockerd leaves the file of an ended container, without its
- * mount.
- */
-function isNamespace(path: string): boolean {
-  return statSync(path, { throwIfNoEntry: false })?.dev === statSync('/proc/self/ns/net').dev;
 }
 
 /**
@@ -256,17 +274,24 @@ function isPreferred(client: Client, other: Client): boolean {
   return client.needsAgent === other.needsAgent ? !client.owner.noWorld : client.needsAgent;
 }
 
+/** Returns what a container with these two endpoints needs. */
+function merge(client: Client, other = client): Client {
+  const [first, second] = isPreferred(client, other) ? [client, other] : [other, client];
+  return { ...first, isBridged: first.isBridged || second.isBridged, onWeir: first.onWeir ?? second.onWeir };
+}
+
 function clientKey({ sandbox, endpointId }: Pick<Client, 'sandbox' | 'endpointId'>): string {
   return `${sandbox} ${endpointId}`;
 }
 
 /** Opens the subsystem. Call `prepare` when a container starts, so that the agent answers from its first query on. */
 export function openDockerDns(
-  options: Omit<DockerDnsOptions, 'replicas' | 'resolvers'>,
-): Subsystem & { prepare: () => void } {
+  options: Omit<DockerDnsOptions, 'held' | 'replicas' | 'resolvers'>,
+): Subsystem & { prepare: () => void; holdQueries: (sandboxes: readonly string[]) => void } {
   const { datapath, nameMap, networks, supervisor } = options;
   const resolvers = new DockerResolvers(datapath.object.maps, datapath.object.resolverPins);
-  const dockerDns = new DockerDns({ ...options, resolvers, replicas: new Replicas(options) });
+  const held = new HeldQueries({ ...options, resolvers });
+  const dockerDns = new DockerDns({ ...options, held, resolvers, replicas: new Replicas(options) });
   let task: Task | undefined;
   const { scope } = dockerDns;
   const wake = (): void => {
@@ -274,7 +299,11 @@ export function openDockerDns(
     task?.wake();
   };
   // A change that concerns only some endpoints needs no check of all containers.
-  datapath.onLinkChange.add((ofEndpoints) => (ofEndpoints === undefined ? wake() : task?.wake()));
+  // Other links change several times for each container on a bridge, so one check covers those of a second.
+  datapath.onLinkChange.add((ofEndpoints) => {
+    if (ofEndpoints === undefined) scope.noteSlowChange();
+    task?.wake();
+  });
   datapath.onRemoving.add(() => queueMicrotask(wake));
   datapath.enforcement.onApplied.add(wake);
   nameMap.onChange.add(wake);
@@ -287,7 +316,7 @@ export function openDockerDns(
   const prepare = (): void => {
     wakeIfQuiet();
     try {
-      dockerDns.update();
+      if (dockerDns.update()) task?.wake();
     } catch {
       task?.wake(); // The task retries, and reports the error.
     }
@@ -299,6 +328,7 @@ export function openDockerDns(
   });
   return {
     prepare,
+    holdQueries: (sandboxes) => dockerDns.hold(sandboxes),
     serve: () => {
       dockerDns.start();
       task = supervisor.start({

@@ -9,7 +9,12 @@ test("while domains are blocked, the filters keep all queries from Docker's serv
     attach: (_path: string, { guarded }: { guarded: string }) => void attached.push(guarded),
   };
   const client = { hasRules: false, needsAgent: false } as Client;
-  const served = new ServedContainer({ blockedNames, resolvers } as unknown as ServingParts, 'path', client);
+  const held = { release: () => [] };
+  const served = new ServedContainer(
+    { blockedNames, held, resolvers } as unknown as ServingParts,
+    'path',
+    client,
+  );
   served.servers = [];
   served.update(client);
   blockedNames.isActive = false;

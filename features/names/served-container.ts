@@ -19,6 +19,7 @@ import {
   type QueryShare,
 } from '../../network/datapath/index.ts';
 import type { BlockedNames } from './blocked-names.ts';
+import type { HeldQueries } from './held-queries.ts';
 import { ContainerDns, type ContainerDnsOptions } from './proxy/container.ts';
 import type { NamesOptions } from './options.ts';
 import type { Replicas } from './replicas.ts';
@@ -38,6 +39,7 @@ export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'nameMap' 
   seen: SeenQueries;
   replicas: Pick<Replicas, 'of'>;
   resolvers: DockerResolvers;
+  held: HeldQueries;
 }
 
 export interface Client {
@@ -55,6 +57,12 @@ export interface Client {
   isWaiting: boolean;
   /** Whether the container may resolve containers of other hosts, which Docker's server does not know. */
   hasReplicas: boolean;
+  /** Whether the container is on one of Docker's bridges, where it runs before weir knows it. */
+  isBridged: boolean;
+  /** Whether Docker runs no DNS server in the container. It starts one when the container joins a further network. */
+  lacksServer: boolean;
+  /** One of the container's endpoints on weir networks. They decide which of weir's own names it resolves. */
+  onWeir: Pick<Client, 'address' | 'owner'> | undefined;
 }
 
 export class ServedContainer {
@@ -74,6 +82,8 @@ export class ServedContainer {
   /** The queries that the filters keep from Docker's server. Undefined until the filters are attached. */
   #guarded: QueryShare | 'lists' | undefined;
   #waitedAt = -Infinity;
+  /** Whether queries may have waited while the container started on a bridge. Only the agent can still answer them. */
+  #hadHeld = false;
 
   constructor(parts: ServingParts, path: string, client: Client) {
     this.#parts = parts;
@@ -91,7 +101,7 @@ export class ServedContainer {
    * With `noWorld`, the container is only on internal networks, from which Docker forwards nothing.
    */
   get #isForwardedInside(): boolean {
-    return this.servers?.length === 0 && !this.#client.owner.noWorld;
+    return this.servers?.length === 0 && !(this.#client.onWeir ?? this.#client).owner.noWorld;
   }
 
   /** Applies a change of the client or of `servers`. The sockets stay open, so no query is lost. Throws KernelError. */
@@ -105,8 +115,12 @@ export class ServedContainer {
     // Any container can join a bridge while the agent is stopped, and Docker would forward blocked names through it.
     else if (this.#parts.blockedNames.isActive) this.#attach('lists');
     else this.#attach(share === 'tcp' ? 'tcp' : 'none');
-    if (client.isWaiting) this.#waitedAt = monotonicClock.now();
-    if (share !== this.#takenQueries) this.#take(share);
+    const held = this.#parts.held.release(client.sandbox);
+    this.#hadHeld ||= held.length > 0 || (client.isBridged && client.isWaiting && !client.lacksServer);
+    if (client.isWaiting || held.length > 0) this.#waitedAt = monotonicClock.now();
+    const taken = this.#hadHeld && this.hasJustWaited ? 'all' : share;
+    if (taken !== this.#takenQueries) this.#take(taken);
+    for (const each of held) this.#dns?.receive(each.query, each.client);
     this.#dns?.resume();
   }
 
@@ -125,7 +139,7 @@ export class ServedContainer {
   /** Returns which queries the agent must answer: all, unless they pass weir's checks at the interface anyway. */
   #queriesToTake(): QueryShare {
     const { needsAgent, hasReplicas, owner } = this.#client;
-    if (!needsAgent) return 'none';
+    if (!needsAgent || this.#client.lacksServer) return 'none';
     if (!this.#isForwardedInside || hasReplicas) return 'all';
     // Docker may forward through an interface of another driver, where no query is checked against block lists.
     if (this.#parts.blockedNames.isActive) return 'all';
@@ -158,7 +172,7 @@ export class ServedContainer {
     const { datapath, nameMap, dnsRules, files, replicas, resolvers, seen } = this.#parts;
     const { endpoint } = datapath.object.maps;
     const [{ path }, { address }] = [this, this.#client];
-    const groups = (): number[] => endpoint.get(address)?.groups ?? [];
+    const groups = (): number[] => endpoint.get(this.#client.onWeir?.address ?? address)?.groups ?? [];
     const docker = { address: DOCKER_DNS, port: PORT };
     return new ContainerDns({
       sockets,
@@ -166,7 +180,8 @@ export class ServedContainer {
       hasUnknownNames: () => !files.knowsAllNames(this.#client.owner.containerId),
       isWaiting: () => this.#client.isWaiting && !this.#isForwardedInside,
       isForwardedInside: () => this.#isForwardedInside,
-      replicasOf: (name) => (this.#client.hasReplicas ? replicas.of(this.#client.owner, name) : undefined),
+      replicasOf: (name) =>
+        this.#client.hasReplicas ? replicas.of((this.#client.onWeir ?? this.#client).owner, name) : undefined,
       resolve: (name) => nameMap.resolve(name, groups()),
       routesOf: (protocol) =>
         (this.#client.hasRules ? (this.servers ?? []) : []).flatMap((server) => {

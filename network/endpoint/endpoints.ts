@@ -363,12 +363,18 @@ export class Endpoints {
   }
 
   /**
-   * Whether the container with this address is also on a network of another driver. weir's rules do not apply to its
-   * traffic there.
+   * Whether the container with this address is also on a network where weir's rules do not apply: one of another driver,
+   * or a bridge while the rules are off there.
    */
   isMixed(address: string): boolean {
     const endpoint = this.#table.withAddress(address);
-    return endpoint !== undefined && this.#routes.isMixed([endpoint]);
+    if (endpoint === undefined) return false;
+    const { networks } = this.#options;
+    const covered = [...networks.list(), ...networks.bridges()];
+    // Until a container has started, Docker names its networks as the user did, which may be by their ID.
+    const isCovered = (text: string): boolean =>
+      covered.some(({ id, name }) => name === text || (text.length >= 12 && id.startsWith(text)));
+    return endpoint.container?.networks.every(isCovered) === false;
   }
 
   /** Whether the endpoint exists, no call for it is running, and the last one was at least `ms` ago. */

@@ -14,7 +14,13 @@ import {
   decodeAnswer,
   loadResolver,
 } from '../../bpf/index.ts';
-import { configure, DOCKER_DNS, DockerResolvers, type QueryShare } from '../../network/datapath/index.ts';
+import {
+  configure,
+  detachResolver,
+  DOCKER_DNS,
+  DockerResolvers,
+  type QueryShare,
+} from '../../network/datapath/index.ts';
 import { hasFeature, KernelError, RingBuffer, testRun } from '../../base/kernel/index.ts';
 import { liftLists } from '../../features/block/index.ts';
 import { Packet } from '../support/packet.ts';
@@ -130,7 +136,7 @@ test('Docker gets the queries again when the agent has closed its sockets, or ha
   serve()();
   assert.deepEqual(await answers(), all('docker'));
   attach('all');
-  resolvers.detach(container.namespace);
+  detachResolver(container.namespace);
   assert.deepEqual(await answers(), all('docker'));
 });
 
@@ -217,4 +223,8 @@ test('the guard drops raw packets to Docker that bypass the egress filter', () =
   };
   assert.deepEqual([run(DOCKER_DNS), run('127.0.0.1')], [2, 2 ** 32 - 1]); // SHOT, UNSPEC
   programs.close();
+});
+
+test('detaching ignores the plain file that dockerd leaves of an ended container', () => {
+  assert.doesNotThrow(() => detachResolver(import.meta.filename));
 });

@@ -3,11 +3,12 @@ import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
+import { startBridged, turnBridges } from './bridge-lab.ts';
 import { Company, INTRANET, PASSWORD, PROXY, startTinyproxy, USER } from './company-lab.ts';
 import { IMAGE, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
-import { curl, NETWORK, setSecret, startClient } from './https-lab.ts';
+import { BUNDLE, curl, NETWORK, setSecret, startClient } from './https-lab.ts';
 import { lab } from './lab-test.ts';
 import { runSandbox } from './sandbox-lab.ts';
 import { isRunning, pidsOfProxy } from './proxies.ts';
@@ -82,6 +83,15 @@ test('intercepted names, server names, plain HTTP and other ports pass the proxy
   );
   assert.equal(company.plain.at(-1)?.headers['proxy-authorization'], undefined);
   assert.equal(await statusOf(host), 'ok: allowed names are reached through proxy.corp.example:3128');
+});
+
+test("a container on one of Docker's bridges uses the proxy too", async (host) => {
+  await turnBridges(host, true);
+  await startBridged(host, 'bridged', { network: 'bridge', labels: LABELS, flags: ['--volume', BUNDLE] });
+  assert.equal(await curl(host, 'bridged', 'https://api.example/v1/a'), '200 weir');
+  assert.equal(await curl(host, 'bridged', 'https://plain.example'), '200 real');
+  await host.docker('rm', '-f', 'bridged');
+  await turnBridges(host, false);
 });
 
 test('an upload and further requests on one connection to port 80 arrive whole', async (host) => {

@@ -18,6 +18,7 @@
 #pragma once
 #include "../container.h"
 #include "../stack/forwarded.h"
+#include "dns.h"
 #include "link.h"
 #include "proxy.h"
 #include "transit.h"
@@ -81,22 +82,6 @@ __noinline int own_resolve(__u32 is_sent)
 	return true;
 }
 
-/* Delivers a query to the agent if rules or block lists need that. Returns 0, a drop reason or DNS_NOT_ANSWERED. */
-static __always_inline int port_dns(struct __sk_buff *skb, struct context *context)
-{
-	int reason;
-
-	if (!is_dns(&context->packet) && !is_dns_stream(&context->packet))
-		return DNS_NOT_ANSWERED;
-	if (!proxy_is_required(context) && !(proxy_filters(context) && proxy_may_be_query(skb)))
-		return DNS_NOT_ANSWERED;
-	reason = proxy_require(skb);
-	if (reason != PROXY_AGENT)
-		return reason ? reason : DNS_NOT_ANSWERED;
-	bpf_skb_change_type(skb, PACKET_HOST);
-	return proxy_deliver(skb, context);
-}
-
 /* Decides on a container's unicast packet. Returns 0 or a drop reason. */
 static __always_inline int unicast_send(struct __sk_buff *skb, struct context *context, const struct device *port)
 {
@@ -108,6 +93,10 @@ static __always_inline int unicast_send(struct __sk_buff *skb, struct context *c
 		reason = port_dns(skb, context);
 		if (reason != DNS_NOT_ANSWERED)
 			return reason;
+		if (query_is_forwarded(skb, /* is_answer */ true)) {
+			skb->tc_index = ORIGIN_OWN;
+			return 0;
+		}
 	} else {
 		eth = HEADER_AT(skb, 0, struct ethhdr);
 		if (!eth)
@@ -225,8 +214,11 @@ static __always_inline int unicast_receive(struct __sk_buff *skb, struct context
 	if (own_resolve(/* is_sent */ false)) {
 		if (!origin_check(sender, skb->tc_index))
 			return unless_open(DROP_INVALID_SOURCE_IP, DIRECTION_INGRESS);
-		if (skb->tc_index == ORIGIN_PROXY && is_from_neighbours_proxy())
+		if (skb->tc_index == ORIGIN_PROXY &&
+		    (is_from_neighbours_proxy() || query_is_forwarded(skb, /* is_answer */ false)))
 			return 0;
+		if (query_is_forwarded(skb, /* is_answer */ true))
+			return answer_take(skb);
 		context->bridge.is_counted = context->source.endpoint != 0;
 	} else {
 		eth = HEADER_AT(skb, 0, struct ethhdr);

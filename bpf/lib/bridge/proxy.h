@@ -62,8 +62,8 @@ static __noinline int bridged_to_proxy(struct __sk_buff *skb, const struct devic
 	return 0;
 }
 
-/* Delivers an admitted packet of the proxy. Returns 0 or a drop reason. */
-static __noinline int bridged_from_proxy(struct __sk_buff *skb)
+/* Sends a proxy's packet into the bridge, at the port of its source address. Returns 0 or a drop reason. */
+static __noinline int port_enter(struct __sk_buff *skb)
 {
 	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
 	const struct bridges *bridges = bridges_get();
@@ -72,12 +72,6 @@ static __noinline int bridged_from_proxy(struct __sk_buff *skb)
 
 	if (!eth || !bridges || !context)
 		return DROP_INVALID;
-	if (context->destination.endpoint && (context->ct.reply || !context->source.endpoint)) {
-		mac_copy(eth->h_dest, context->destination.end.mac);
-		mac_copy(eth->h_source, context->destination.end.gateway_mac);
-		context->outcome.action = bpf_redirect_peer(context->destination.end.ifindex, 0);
-		return 0;
-	}
 	sender = bpf_map_lookup_elem(&weir_bridged, &context->packet.tuple.source);
 	if (!sender)
 		return DROP_STALE_OR_UNROUTABLE;
@@ -85,6 +79,23 @@ static __noinline int bridged_from_proxy(struct __sk_buff *skb)
 	mac_copy(eth->h_source, bridges->proxy_mac);
 	context->outcome.action = bpf_redirect(sender->ifindex, BPF_F_INGRESS);
 	return 0;
+}
+
+/* Delivers an admitted packet of the proxy. Returns 0 or a drop reason. */
+static __noinline int bridged_from_proxy(struct __sk_buff *skb)
+{
+	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
+	struct context *context = context_get();
+
+	if (!eth || !context)
+		return DROP_INVALID;
+	if (context->destination.endpoint && (context->ct.reply || !context->source.endpoint)) {
+		mac_copy(eth->h_dest, context->destination.end.mac);
+		mac_copy(eth->h_source, context->destination.end.gateway_mac);
+		context->outcome.action = bpf_redirect_peer(context->destination.end.ifindex, 0);
+		return 0;
+	}
+	return port_enter(skb);
 }
 
 /* Handles a packet of the proxy for which `proxy_is_bridged` is true. Returns 0 or a drop reason. */

@@ -17,7 +17,7 @@ import { HEADER } from './message.ts';
 import { type NameRules, orIgnore, type QueryEnds } from './name-rules.ts';
 import { handleQuery } from './query.ts';
 import type { Relay } from './relay.ts';
-import { Upstreams } from './upstreams.ts';
+import { Upstreams, type UpstreamsOptions } from './upstreams.ts';
 
 /** Limits the sockets for servers. */
 const MAX_SERVERS = 64;
@@ -33,7 +33,7 @@ interface Client {
   port: number;
 }
 
-export interface DatagramOptions {
+export interface DatagramOptions extends Pick<UpstreamsOptions, 'open'> {
   /** Opens sockets that receive the queries to a server, and from which its answers are sent. May throw. */
   listen: (server: string) => Datagrams[];
   /** Port of the servers. */

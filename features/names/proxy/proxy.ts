@@ -43,6 +43,8 @@ export interface DnsProxyOptions {
   gatewayOf?: (client: string, server: string) => Pick<ContainerDns, 'accept'> | undefined;
   /** Opens a connection to a server from the container with the address `client`. May throw, or return undefined. */
   connect: (client: string, server: Address) => Socket | undefined;
+  /** Opens the connection for a container with DNS rules, unless the host's will do. May throw. */
+  connectAtPort?: (client: string, server: string) => Socket | undefined;
   /** Stops or starts to redirect new connections of a container to this proxy. */
   redirect: (client: string, isOn: boolean) => void;
   /** Called with each response, except refusals, before the container gets it. */
@@ -121,12 +123,13 @@ export class DnsProxy {
       client: socket,
       resolve: this.#options.resolverOf(address),
       rulesOf: () => this.#options.rulesOf?.(address, host),
-      // With DNS rules, connect from the host. The container could forge answers in its own network namespace (see
+      // With DNS rules, connect from outside. The container could forge answers in its own network namespace (see
       // upstreams.ts).
-      connect: (isRestricted) =>
-        isRestricted
-          ? connectHere({ host: this.#options.rulesOf?.(address, host)?.movedTo ?? host, port })
-          : this.#options.connect(address, { host, port }),
+      connect: (isRestricted) => {
+        if (!isRestricted) return this.#options.connect(address, { host, port });
+        const server = this.#options.rulesOf?.(address, host)?.movedTo ?? host;
+        return this.#options.connectAtPort?.(address, server) ?? connectHere({ host: server, port });
+      },
     });
   }
 

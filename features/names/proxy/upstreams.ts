@@ -4,10 +4,10 @@
  * idle.
  *
  * If a container's egress rules have DNS names, the addresses in the answers become allowed. Its queries are therefore
- * sent from the host: a process with CAP_NET_RAW in the container could forge the answers to a socket in the
+ * sent from outside: a process with CAP_NET_RAW in the container could forge the answers to a socket in the
  * container's network namespace.
  */
-import { createSocket, type Socket } from 'node:dgram';
+import { createSocket } from 'node:dgram';
 import { isIPv4, isIPv6 } from 'node:net';
 import { type Clock, monotonicClock, pairText } from '../../../base/core/index.ts';
 import { type Datagrams, DatagramSocket } from '../../../base/kernel/index.ts';
@@ -21,7 +21,7 @@ export interface UpstreamsOptions {
    * Opens a socket for queries to a server. May throw. If it is absent or returns undefined, a socket of the host is
    * used.
    */
-  open?: (server: string) => Socket | undefined;
+  open?: (server: string, client: string) => Datagrams | undefined;
   clock?: Clock;
 }
 
@@ -67,7 +67,7 @@ export class Upstreams {
     // The host may have changed its DNS server since the container started.
     const server = rules.movedTo ?? asked;
     const key = pairText(client, server);
-    const { upstream, idle } = this.#upstreams.get(key) ?? this.#add(key, server);
+    const { upstream, idle } = this.#upstreams.get(key) ?? this.#add(key, server, client);
     idle.refresh();
     upstream.send({ query, rules, reply });
   }
@@ -76,9 +76,9 @@ export class Upstreams {
     for (const key of this.#upstreams.keys()) this.#end(key);
   }
 
-  #add(key: string, server: string): OpenUpstream {
+  #add(key: string, server: string, client: string): OpenUpstream {
     const { clock = monotonicClock, open, port } = this.#options;
-    const openSocket = (): Datagrams => open?.(server) ?? openOnHost(server);
+    const openSocket = (): Datagrams => open?.(server, client) ?? openOnHost(server);
     const upstream = new Upstream({ server, port, open: openSocket, clock });
     const idle = setTimeout(() => this.#end(key), TIMEOUT_MS).unref();
     this.#upstreams.set(key, { upstream, idle });

@@ -315,11 +315,21 @@ export class DnsRules {
    * servers.
    */
   #accepts(server: DnsServer, query: Query, isTrusted: boolean): boolean {
-    const { uplinks } = this.#options.datapath;
     if (isMeshIdentity(server.peer.id)) return false; // No packet of a host reaches a container of another cluster.
+    // Such a query takes the container's own way, where Docker and the host's firewall decide.
+    const isAtPort = query.endpoint.isBridged === true && !query.isOfDocker;
+    if (!isAtPort && !this.#mayAskAsHost(server, query, isTrusted)) return false;
+    return (
+      server.container === undefined || this.#isServerAudited(server) || this.#isAllowedBy(server, query)
+    );
+  }
+
+  #mayAskAsHost(server: DnsServer, query: Query, isTrusted: boolean): boolean {
     if (query.owner.noWorld && !isNeighbour(query.owner, server)) return false;
-    if (server.container === undefined) return isTrusted || !uplinks.leadsInside(server.address);
-    return this.#isServerAudited(server) || this.#isAllowedBy(server, query);
+    if (server.container === undefined)
+      return isTrusted || !this.#options.datapath.uplinks.leadsInside(server.address);
+    // The rules of a container on a bridge leave the isolation of its network to Docker.
+    return isTrusted || server.isBridged !== true;
   }
 
   /** Whether the ingress policy of a container allows the client. */

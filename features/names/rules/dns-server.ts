@@ -29,6 +29,8 @@ export interface DnsServer extends Target {
   isAuthenticated: boolean;
   /** Set for containers of this host and of others. */
   container?: Pick<Owner, 'network' | 'groups' | 'audit'>;
+  /** Set for a container on one of Docker's bridges. */
+  isBridged?: true;
 }
 
 /** Returns the container behind a published port, all backends of a service, or else the server with this address. */
@@ -72,11 +74,15 @@ function serverTargets(
   return all.map(({ address, port }) => ({ address, port: port || DNS_PORT, published }));
 }
 
-function serverAt(datapath: Datapath, address: string): Pick<DnsServer, 'peer' | 'container'> {
-  const local = datapath.endpoints.list().find(({ addresses }) => addresses.includes(address))?.owner;
-  const container = local ?? datapath.overlay.list().get(address);
+function serverAt(datapath: Datapath, address: string): Pick<DnsServer, 'peer' | 'container' | 'isBridged'> {
+  const local = datapath.endpoints.list().find(({ addresses }) => addresses.includes(address));
+  const container = local?.owner ?? datapath.overlay.list().get(address);
   if (container === undefined) return { peer: machineAt(datapath, address) };
-  return { peer: { id: container.identity, labels: container.labels }, container };
+  return {
+    peer: { id: container.identity, labels: container.labels },
+    container,
+    ...(local?.isBridged && { isBridged: true }),
+  };
 }
 
 /**

@@ -9,6 +9,7 @@
  * An endpoint is a container's interface on one network, and its `owner` is that container.
  */
 import type { Endpoint, Owner } from '../../../network/datapath/index.ts';
+import { isOnlyOnDefaultBridge } from '../default-bridge.ts';
 import type { NamesOptions } from '../options.ts';
 import type { ClientOf } from './seen-queries.ts';
 
@@ -36,8 +37,9 @@ export class HostForwarding {
   };
 
   /** Returns the servers that Docker queries from the host for a container; none if it does not. */
-  serversOf({ owner, addresses: [address = ''] }: Endpoint): readonly string[] {
-    if (owner === undefined) return [];
+  serversOf(endpoint: Endpoint): readonly string[] {
+    const [{ owner }, [address = '']] = [endpoint, endpoint.addresses];
+    if (owner === undefined || isOnlyOnDefaultBridge(endpoint, this.#options.endpoints)) return [];
     const servers = this.#servers.get(owner) ?? this.#read(owner, address);
     if (servers !== undefined) this.#servers.set(owner, servers);
     return servers ?? [];

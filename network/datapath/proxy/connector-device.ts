@@ -28,7 +28,7 @@ import {
   withNetlink,
 } from './namespace.ts';
 
-const DEVICE = 'weirup';
+export const DEVICE = 'weirup';
 const INSIDE = 'weirupp';
 const MAC = { host: '02:77:75:70:00:00', inside: '02:77:75:70:ff:ff' } as const;
 const MTU = 1500;

@@ -24,6 +24,7 @@ import {
   Netlink,
   openAnyAddress,
   openBound,
+  openServer,
   openUdpServers,
   startConnecting,
 } from '../../../base/kernel/index.ts';
@@ -174,6 +175,29 @@ export class DnsRedirect {
       throw error;
     }
     return { socket: wrapDatagrams(fd, address), release: () => void (this.#isClosed || direct.delete(key)) };
+  }
+
+  /**
+   * Opens a UDP socket with the address of a container on one of Docker's bridges. Its queries enter the bridge at the
+   * container's port, but the container sees neither them nor their answers (bpf/lib/bridge/dns.h). Throws KernelError.
+   */
+  openAtPort(address: string): Datagrams {
+    return wrapDatagrams(
+      inNetworkNamespace(this.#path, () => openServer(address, 0, 'UDP')),
+      address,
+    );
+  }
+
+  /** Opens a connection to a DNS server, as `openAtPort` does for UDP. Throws KernelError. */
+  connectAtPort(address: string, server: string): Socket {
+    const fd = inNetworkNamespace(this.#path, () => openServer(address, 0, 'TCP'));
+    try {
+      startConnecting(fd, server, DNS_PORT);
+    } catch (error) {
+      closeSync(fd);
+      throw error;
+    }
+    return new Socket({ fd, readable: true, writable: true }).setNoDelay(true);
   }
 
   /** Starts or stops to redirect the queries of containers without DNS rules too, for block lists. */

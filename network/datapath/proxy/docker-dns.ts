@@ -6,7 +6,7 @@
  * While these sockets are open, the filters pass the queries to them. Otherwise Docker's server answers, and the
  * filters copy its answers for the agent (bpf/lib/dns/resolver.h).
  */
-import { closeSync, existsSync } from 'node:fs';
+import { closeSync, statSync } from 'node:fs';
 import { createSocket } from 'node:dgram';
 import type { Socket as Datagrams } from 'node:dgram';
 import { createServer, Socket } from 'node:net';
@@ -65,17 +65,6 @@ export class DockerResolvers {
     inNetworkNamespace(sandbox, () => attachClsactWithClass({ egress, ingress }, LOOPBACK, endpointId));
   }
 
-  /** Detaches the filters. Does nothing if there are none, or if the container has ended. */
-  detach(sandbox: string): void {
-    try {
-      inNetworkNamespace(sandbox, () => {
-        for (const direction of ['ingress', 'egress'] as const) detachClsact(LOOPBACK, direction);
-      });
-    } catch (error) {
-      if (existsSync(sandbox)) throw error;
-    }
-  }
-
   /** Opens the socket that gets the container's UDP queries in place of Docker's server. */
   takeDatagrams(sandbox: string): Datagrams {
     return this.#open(sandbox, () => openServer(DOCKER_DNS, AGENT_PORT, 'UDP'), wrapDatagrams);
@@ -125,6 +114,25 @@ export class DockerResolvers {
       throw error;
     }
   }
+}
+
+/** Detaches the filters. Does nothing if there are none, or if the container has ended. */
+export function detachResolver(sandbox: string): void {
+  try {
+    inNetworkNamespace(sandbox, () => {
+      for (const direction of ['ingress', 'egress'] as const) detachClsact(LOOPBACK, direction);
+    });
+  } catch (error) {
+    if (isNamespace(sandbox)) throw error;
+  }
+}
+
+/**
+ * Returns whether a path is a mounted namespace. dockerd may leave the file of an ended container, without its
+ * mount.
+ */
+export function isNamespace(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false })?.dev === statSync('/proc/self/ns/net').dev;
 }
 
 function wrapDatagrams(fd: number): Datagrams {

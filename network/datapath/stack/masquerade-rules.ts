@@ -10,6 +10,7 @@
  * the containers behind it. "Exposed" ports are those of Kubernetes Services, whose backend may be another machine.
  * Labels are conntrack labels (marks.ts).
  */
+import { DEVICE as CONNECTOR_DEVICE } from '../proxy/connector-device.ts';
 import { cidrContains, parseCidr, SCTP, TCP, UDP } from '../../../base/core/index.ts';
 import type { Cidr, Family } from '../../../base/core/index.ts';
 import { nft } from '../../../base/kernel/index.ts';
@@ -142,6 +143,8 @@ function keptClients(options: MasqueradeOptions): NftChain[] {
         ...(hasExposed ? [toMachine] : []),
         [nft.hasLabel(PUBLISHED), keep],
         [nft.notOutput(OWN_DEVICES), nft.accept],
+        // The connector knows its clients by their addresses, also those on Docker's bridges.
+        [nft.output(CONNECTOR_DEVICE), keep],
         ...trusted,
         ...mayBeMasqueraded.map((rule) => [...rule, nft.accept]),
         [keep],
