@@ -128,7 +128,7 @@ enum drop_reason {
 	 *
 	 * A container has sent a frame whose source MAC address is not that of its interface. A bridge, a macvlan
 	 * device or a virtual machine inside the container causes this. Route their packets through the container with
-	 * NAT instead.
+	 * NAT instead. On one of Docker's bridges, only the MAC addresses of a neighbour and of the bridge are refused.
 	 */
 	DROP_INVALID_SOURCE_MAC = 130,
 	/*
@@ -136,6 +136,9 @@ enum drop_reason {
 	 *
 	 * A container has sent a frame to a MAC address that weir has not given it by ARP or neighbour discovery.
 	 * Remove static neighbour entries in the container; `ip neigh` lists them.
+	 *
+	 * On one of Docker's bridges, a container with egress rules has sent to a link-local address, and the MAC
+	 * address is neither a neighbour's nor the bridge's. Use the peer's ordinary address.
 	 */
 	DROP_INVALID_DESTINATION_MAC = 131,
 	/*
@@ -144,8 +147,21 @@ enum drop_reason {
 	 * The sender may not use the packet's source address, because that address belongs to another container, a
 	 * host, a gateway or a subnet of weir. A container that forwards the packets of others must masquerade them:
 	 * `iptables -t nat -A POSTROUTING -o eth0 -j MASQUERADE`.
+	 *
+	 * On one of Docker's bridges, this also drops ARP and neighbour discovery that announce the address of a
+	 * neighbour or of the gateway. And a container with ingress rules gets no packet that could not be checked at
+	 * its sender, such as an ICMP error about an unknown connection.
 	 */
 	DROP_INVALID_SOURCE_IP = 132,
+	/*
+	 * SOURCE_NOT_ALLOWED: Egress rules do not allow the source address
+	 *
+	 * A container with egress rules on one of Docker's bridges has opened a connection to a container or the host
+	 * from an address that Docker did not give it, for example for a client of a VPN. The replies go to that
+	 * address, so its egress rules must allow it, on all ports. Add the range to them, or masquerade the packets
+	 * inside the container.
+	 */
+	DROP_SOURCE_NOT_ALLOWED = 249,
 	/*
 	 * SOURCE_NOT_NAMED: Source address is not in the label weir.sources
 	 *
@@ -388,7 +404,11 @@ enum drop_reason {
 	 */
 	DROP_FRAGMENT_NOT_FOUND = 175,
 
-	/* ## Packets that weir does not forward */
+	/*
+	 * ## Packets that weir does not forward
+	 *
+	 * On one of Docker's bridges, these packets are dropped only in a direction in which a container has rules.
+	 */
 
 	/*
 	 * INVALID_PACKET_DROPPED: Invalid packet

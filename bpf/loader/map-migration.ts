@@ -32,6 +32,7 @@ const STATE = [
   'weir_bridged',
   'weir_port',
   'weir_published',
+  'weir_broadcast',
   'weir_uplink',
   'weir_source',
   'weir_name',

@@ -42,7 +42,7 @@ export const MAPS = [
   ],
   ...['weir_request', 'weir_released', 'weir_former', 'weir_slot', 'weir_process', 'weir_answers'],
   ...['weir_claim', 'weir_holder', 'weir_checksum'],
-  ...['weir_bridges', 'weir_bridged', 'weir_port', 'weir_published'],
+  ...['weir_bridges', 'weir_bridged', 'weir_port', 'weir_published', 'weir_broadcast'],
   ...['weir_traffic', 'weir_turn', 'weir_edge_share'],
 ] as const;
 
@@ -141,6 +141,7 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
     bridged: typed('weir_bridged', address, endpoint, startEpoch),
     port: typed('weir_port', portKey, number32),
     published: typed('weir_published', serviceKey, service),
+    broadcast: typed('weir_broadcast', address, number32),
     claim: typed('weir_claim', claimKey, claim, startEpoch),
     holder: typed('weir_holder', address, number32),
     checksum: typed('weir_checksum', number32, number32),

@@ -27,7 +27,7 @@ export class EnforcedRig {
   #world: World = { mode: 'default', closed: [] };
   #next = 1000;
 
-  constructor(rig: Rig) {
+  constructor(rig: Rig, { isBridge = false } = {}) {
     this.#rig = rig;
     rig.reset();
     const ipcache = new Ipcache(rig.maps.ipcache);
@@ -44,6 +44,7 @@ export class EnforcedRig {
       groupOf: (network) => SPACES[network] ?? 0,
       isClosed: (network) => world().closed.includes(network),
       isMesh: (network) => MESH_NETWORKS.includes(network),
+      isBridge: () => isBridge,
       cluster: () => 'eu',
     };
     const policyMap = new PolicyMap(rig.maps, new Supervisor(silentLog));

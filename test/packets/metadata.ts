@@ -1,5 +1,5 @@
 /**
- * Packets with a VLAN tag or a tunnel key beside the frame, which BPF_PROG_TEST_RUN can neither make nor show. A small
+ * Packets with a VLAN tag, a tunnel key or a `tc_index` beside the frame, which BPF_PROG_TEST_RUN can neither make nor show. A small
  * program adds them, calls the program under test, and reads the key that the packet has afterwards.
  */
 import { addressBytes, addressFromBytes } from '../../base/core/index.ts';
@@ -18,13 +18,14 @@ export interface Metadata {
   tunnel?: TunnelKey;
   /** The tag control information of a VLAN tag. It must not be 0. */
   vlan?: number;
+  tcIndex?: number;
 }
 
 /** Linux exchanges the ends between setting and reading a key, so the other host is the local end in both cases here. */
 const SOURCE = `
 #include <bpf/bpf_endian.h>
 char _license[] SEC("license") = "Dual BSD/GPL";
-struct metadata { __u32 host[4]; __u32 family; __u32 identity; __u32 vlan; };
+struct metadata { __u32 host[4]; __u32 family; __u32 identity; __u32 vlan; __u32 tc_index; __u32 priority; };
 struct { __uint(type, BPF_MAP_TYPE_ARRAY); __uint(max_entries, 1); __type(key, __u32); __type(value, struct metadata); } metadata SEC(".maps");
 struct { __uint(type, BPF_MAP_TYPE_PROG_ARRAY); __uint(max_entries, 1); __type(key, __u32); __type(value, __u32); } tested SEC(".maps");
 
@@ -54,8 +55,9 @@ SEC("tc") int wrap(struct __sk_buff *skb)
 		return -2;
 	if (data->vlan && bpf_skb_vlan_push(skb, bpf_htons(0x8100), data->vlan))
 		return -2;
+	skb->tc_index = data->tc_index;
 	action = call_tested(skb);
-	*data = (struct metadata){};
+	*data = (struct metadata){ .tc_index = skb->tc_index, .priority = skb->priority };
 	if (!bpf_skb_get_tunnel_key(skb, &key, sizeof(key), 0)) {
 		data->family = 4;
 		data->host[2] = bpf_htonl(0xffff);
@@ -67,14 +69,15 @@ SEC("tc") int wrap(struct __sk_buff *skb)
 	data->identity = key.tunnel_id;
 	return action;
 }`;
-const AT = { family: 16, identity: 20, vlan: 24, end: 28 } as const;
+const AT = { family: 16, identity: 20, vlan: 24, tcIndex: 28, priority: 32, end: 36 } as const;
 const FIRST = Buffer.alloc(4);
 
 let wrapper: BpfObject | undefined;
 
-function encodeMetadata({ tunnel, vlan = 0 }: Metadata): Buffer {
+function encodeMetadata({ tunnel, vlan = 0, tcIndex = 0 }: Metadata): Buffer {
   const bytes = Buffer.alloc(AT.end);
   bytes.writeUInt32LE(vlan, AT.vlan);
+  bytes.writeUInt32LE(tcIndex, AT.tcIndex);
   if (tunnel === undefined) return bytes;
   addressBytes(tunnel.host).copy(bytes);
   bytes.writeUInt32LE(is6(tunnel.host) ? 6 : 4, AT.family);
@@ -82,12 +85,12 @@ function encodeMetadata({ tunnel, vlan = 0 }: Metadata): Buffer {
   return bytes;
 }
 
-/** Runs a program as `testRun` does. Also returns the tunnel key that the packet has afterwards, if any. */
+/** Runs a program as `testRun` does. Also returns the metadata that the packet has afterwards. */
 export function runWithMetadata(
   program: number,
   run: Parameters<typeof testRun>[1],
   metadata: Metadata,
-): ReturnType<typeof testRun> & { tunnel: TunnelKey | undefined } {
+): ReturnType<typeof testRun> & { tunnel: TunnelKey | undefined; tcIndex: number; priority: number } {
   wrapper ??= BpfObject.load(compile(SOURCE), { name: 'metadata' });
   const descriptor = Buffer.alloc(4);
   descriptor.writeUInt32LE(program);
@@ -96,5 +99,6 @@ export function runWithMetadata(
   const result = testRun(wrapper.program('wrap'), run);
   const after = wrapper.map('metadata').lookup(FIRST)!;
   const tunnel = { host: addressFromBytes(after, 0), identity: after.readUInt32LE(AT.identity) };
-  return { ...result, tunnel: after.readUInt32LE(AT.family) === 0 ? undefined : tunnel };
+  const [tcIndex, priority] = [after.readUInt32LE(AT.tcIndex), after.readUInt32LE(AT.priority)];
+  return { ...result, tcIndex, priority, tunnel: after.readUInt32LE(AT.family) === 0 ? undefined : tunnel };
 }

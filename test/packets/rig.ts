@@ -81,11 +81,11 @@ const SMALL = [
   ...['endpoint', 'device', 'uplink', 'source', 'subnet', 'service', 'frontend', 'backend', 'relayed'],
   ...['name', 'direct', 'query', 'unanswered', 'handshake', 'node', 'node_mac', 'node_key', 'wireguard'],
   ...['request', 'slot', 'kept_syn', 'reached', 'openings', 'claim', 'holder', 'multihome'],
-  ...['released', 'former', 'rings', 'checksum'],
+  ...['released', 'former', 'rings', 'checksum', 'bridged', 'port', 'published', 'broadcast'],
 ];
 const SMALL_MAPS = Object.fromEntries(SMALL.map((name) => [`weir_${name}`, 128]));
 /** The maps that `reset` restores, apart from those of `forgetFlows`. */
-const RESTORED = [...SMALL, 'config', 'proxy', 'health', 'ipcache', 'policy', 'host_tunnel'];
+const RESTORED = [...SMALL, 'config', 'proxy', 'health', 'ipcache', 'policy', 'host_tunnel', 'bridges'];
 /** Many files do not run these programs. */
 const DEFERRED = ['from_uplink', 'from_loopback', 'to_container'] as const;
 

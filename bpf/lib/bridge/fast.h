@@ -49,7 +49,7 @@ static __noinline bool bridged_fast_receive(struct __sk_buff *skb)
 	/* The sender's port has updated the entry, and has counted the packet. */
 	if (fast.from->ifindex)
 		return origin == ORIGIN_OWN;
-	if (origin == ORIGIN_ROUTED || origin == ORIGIN_UNCHECKED || fast_changes(&fast))
+	if (origin_is_foreign(origin) || fast_changes(&fast))
 		return false;
 	fast_count(&fast, skb->len);
 	metric_count(/* reason */ 0, DIRECTION_INGRESS, skb->len);

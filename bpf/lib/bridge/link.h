@@ -49,7 +49,7 @@ static __always_inline bool is_membership(struct __sk_buff *skb, const struct pa
 {
 	__u8 start[EXTENSION_SIZE + 1] = {};
 
-	if (is_forwardable(&packet->destination))
+	if (!is_group_address(&packet->destination))
 		return false;
 	if (!packet->is6)
 		return packet->protocol == IPPROTO_IGMP;
@@ -66,16 +66,22 @@ static __always_inline bool nd_is_on_link(struct __sk_buff *skb, const struct pa
 {
 	const struct ipv6hdr *ip = HEADER_AT(skb, L3_OFFSET, struct ipv6hdr);
 	const struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
+	const struct endpoint *owner;
 
 	if (!ip || !eth || ip->hop_limit != LINK_HOPS || packet->l4 != L4_OFFSET6)
 		return false;
-	if (!is_forwardable(&packet->destination))
+	if (!is_routable(&packet->destination))
 		return true;
 	if (!is_sent)
 		return port_owner(port, &packet->destination);
-	if (bpf_map_lookup_elem(&weir_bridged, &packet->destination) || is_host(&packet->destination))
+	owner = bpf_map_lookup_elem(&weir_bridged, &packet->destination);
+	if (owner)
+		return owner->network == port->endpoint.network;
+	if (is_host(&packet->destination))
 		return true;
-	return !mac_equal(eth->h_dest, port->endpoint.gateway_mac) && !port_with_mac(port, eth->h_dest);
+	/* An unknown MAC address may be that of the port itself, for which the host routes too. */
+	return packet->destination.half[0] == port->ip6.half[0] &&
+	       !mac_equal(eth->h_dest, port->endpoint.gateway_mac) && !port_with_mac(port, eth->h_dest);
 }
 
 /*
@@ -120,7 +126,7 @@ static __always_inline bool group_is_parsed(const struct packet *packet)
 
 /*
  * Whether the packet is a broadcast or multicast. `has_group_mac` alone does not say so, because Linux also accepts a
- * packet to its own address in such a frame.
+ * packet to its own address in such a frame, and a broadcast in a frame to its own MAC address.
  */
 __noinline int is_for_group(__u32 has_group_mac)
 {
@@ -130,9 +136,10 @@ __noinline int is_for_group(__u32 has_group_mac)
 	if (!context)
 		return false;
 	address = &context->packet.destination;
-	if (!is_forwardable(address))
-		return !addr_is_link_local6(address) && !addr_is_loopback4(address);
-	return has_group_mac && !bpf_map_lookup_elem(&weir_bridged, address) && !is_host(address);
+	if (!is_routable(address))
+		return is_group_address(address);
+	return (has_group_mac || bpf_map_lookup_elem(&weir_broadcast, address)) &&
+	       !bpf_map_lookup_elem(&weir_bridged, address) && !is_host(address);
 }
 
 /*

@@ -70,6 +70,15 @@ struct {
 	__type(value, struct service);
 } weir_published SEC(".maps");
 
+/* @map broadcast or anycast address of one of the host's subnets → nothing | agent | copied */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 8192);
+	__type(key, struct addr);
+	__type(value, __u32);
+} weir_broadcast SEC(".maps");
+
 /*
  * What the sender's port has found out about a frame. It is in `tc_index`, which lasts through bridges, routing and NAT,
  * and which the port overwrites in every frame.
@@ -78,8 +87,29 @@ enum origin {
 	ORIGIN_OWN = 0x7701,	   /* admitted, with the container's own address */
 	ORIGIN_PROXY = 0x7702,	   /* from the L7 proxy, in the container's name */
 	ORIGIN_ROUTED = 0x7703,	   /* with another address, and admitted for the container that gets it */
-	ORIGIN_UNCHECKED = 0x7704, /* any other frame */
+	ORIGIN_FORWARDED = 0x7704, /* with another address, and admitted for another destination */
+	ORIGIN_UNCHECKED = 0x7705, /* any other frame */
 };
+
+/* Whether a container has sent the frame, and its port does not vouch for the source address. */
+static __always_inline bool origin_is_foreign(__u32 origin)
+{
+	return origin >= ORIGIN_ROUTED && origin <= ORIGIN_UNCHECKED;
+}
+
+/* Whether an address is multicast or the broadcast of any link, for which Linux also takes 0.0.0.0. */
+static __always_inline bool is_group_address(const struct addr *address)
+{
+	const __u32 ip = bpf_ntohl(address->word[3]);
+
+	return addr_is4(address) ? ip >> 28 == 0xe || ip == 0xffffffff || !ip : addr_is_multicast6(address);
+}
+
+/* Whether Linux routes packets to an address. Unlike weir's networks (`is_forwardable`), it does for 0/8 and 240/4. */
+static __always_inline bool is_routable(const struct addr *address)
+{
+	return !is_group_address(address) && !addr_is_link_local6(address) && !addr_is_loopback4(address);
+}
 
 /* The `scope` of a connection with a container's own address (struct tuple). transit.h uses the higher numbers. */
 #define SCOPE_BRIDGE 1

@@ -33,18 +33,30 @@ static __always_inline bool port_begin(struct context *context, const struct bri
 	return bridges->phase != PHASE_PASSING;
 }
 
+/* Whether the side is a container on a bridge with rules, in either direction. */
+static __always_inline bool side_has_rules(const struct side *side)
+{
+	return side->endpoint && !(port_is_open(side->end.ifindex, DIRECTION_INGRESS) &&
+				   port_is_open(side->end.ifindex, DIRECTION_EGRESS));
+}
+
 /* Returns 0 if the reason is not one of the rules, and the port is open in the direction. Else returns the reason. */
-__noinline int unless_open(int reason, __u32 direction)
+__noinline int unless_open(__u32 reason, __u32 direction)
 {
 	const struct context *context = context_get();
 
 	if (!context || is_policy_drop(reason) || reason == DROP_NO_REQUEST_PROXY || reason == DROP_LEFT_PROXY)
+		return reason;
+	/* Rules would drop a later packet of a connection without an entry, for a reason that hides the cause. */
+	if ((reason == DROP_SHARE_FULL || reason == DROP_CT_INSERT_FAILED) &&
+	    (side_has_rules(&context->source) || side_has_rules(&context->destination)))
 		return reason;
 	return port_is_open(context->frame.ifindex, direction) ? 0 : reason;
 }
 
 /* The result of `port_parse` for a packet to which policy applies. */
 #define PORT_PARSED -1
+#define VLAN_ID_MASK 0xfff
 
 /* Parses a frame, and decides on it unless policy has to. Returns 0, a drop reason or PORT_PARSED. */
 static __always_inline int port_parse(struct __sk_buff *skb, struct context *context, const struct device *port,
@@ -54,7 +66,8 @@ static __always_inline int port_parse(struct __sk_buff *skb, struct context *con
 
 	if (reason == DROP_MULTICAST && group_is_parsed(&context->packet))
 		reason = 0;
-	if (!reason && !skb->vlan_present)
+	/* Linux ignores a tag with the VLAN 0. */
+	if (!reason && !(skb->vlan_present && (skb->vlan_tci & VLAN_ID_MASK)))
 		return PORT_PARSED;
 	of_link = reason ? link_check(skb, port, sender, reason) : LINK_OTHER;
 	if (of_link != LINK_OTHER)
@@ -74,7 +87,7 @@ __noinline int own_resolve(__u32 is_sent)
 		return false;
 	packet = &context->packet;
 	owner = port_owner(port, is_sent ? &packet->tuple.source : &packet->destination);
-	if (!owner || !is_forwardable(is_sent ? &packet->destination : &packet->tuple.source) ||
+	if (!owner || !is_routable(is_sent ? &packet->destination : &packet->tuple.source) ||
 	    (is_sent && packet->is_error && !port_owner(port, &packet->source)))
 		return false;
 	if (owner != &port->endpoint)
@@ -87,6 +100,7 @@ static __always_inline int unicast_send(struct __sk_buff *skb, struct context *c
 {
 	const struct ethhdr *eth;
 	int reason;
+	__u32 via;
 
 	bridged_resolve(/* is_source */ false);
 	if (own_resolve(/* is_sent */ true)) {
@@ -101,16 +115,19 @@ static __always_inline int unicast_send(struct __sk_buff *skb, struct context *c
 		eth = HEADER_AT(skb, 0, struct ethhdr);
 		if (!eth)
 			return DROP_INVALID;
-		/* The host also gets a frame to a group. */
-		transit_resolve(/* is_sent */ true,
-				mac_equal(eth->h_dest, port->endpoint.gateway_mac) || (eth->h_dest[0] & 1)
-					? VIA_GATEWAY
-					: port_with_mac(port, eth->h_dest));
+		via = mac_equal(eth->h_dest, port->endpoint.gateway_mac) ? VIA_GATEWAY
+									 : port_with_mac(port, eth->h_dest);
+		/* Only the MAC address tells who has a link-local address. An unknown one may lead to the host too. */
+		if (!via && !is_routable(&context->packet.destination))
+			return unless_open(DROP_INVALID_DESTINATION_MAC, DIRECTION_EGRESS);
+		transit_resolve(/* is_sent */ true, via);
 	}
 	reason = flow_verdict(/* is_reply */ false);
 	refusal_prepare(context, reason);
 	if (reason)
 		return unless_open(reason, DIRECTION_EGRESS);
+	if (context->delivery.by_router && transit_invites_reply())
+		return DROP_SOURCE_NOT_ALLOWED;
 	if (context->delivery.by_router && transit_needs_proxy(/* is_sent */ true))
 		return DROP_NOT_ROUTABLE;
 	fragment_store(&context->packet, &context->packet.destination, context->packet.tuple.destination_port);
@@ -119,6 +136,8 @@ static __always_inline int unicast_send(struct __sk_buff *skb, struct context *c
 		skb->tc_index = ORIGIN_OWN;
 	else if (context->destination.endpoint && !context->destination.range)
 		skb->tc_index = ORIGIN_ROUTED;
+	else
+		skb->tc_index = ORIGIN_FORWARDED;
 	/* The proxy takes the reply to a neighbour at that one's port. */
 	if (!context->l7.to_proxy || (context->l7.upstream && context->destination.endpoint))
 		return 0;
@@ -154,6 +173,9 @@ static __always_inline int port_send(struct __sk_buff *skb, struct context *cont
 		return reason;
 	if (!is_for_group(context->bridge.has_group_mac))
 		return unicast_send(skb, context, port);
+	/* A DNS server also resolves a query that arrives as a broadcast. */
+	if (is_dns(&context->packet) && proxy_is_required(context))
+		return DROP_MULTICAST;
 	fragment_store(&context->packet, &context->packet.destination, context->packet.tuple.destination_port);
 	if (!port_is_open(skb->ifindex, DIRECTION_EGRESS))
 		skb->priority = group_tag();
@@ -162,20 +184,21 @@ static __always_inline int port_send(struct __sk_buff *skb, struct context *cont
 
 /*
  * Checks whether a packet from the device `sender` may have the identity of its source address, and whether its client
- * is hidden if it opens a connection. Returns false if the address is that of a container or the host, who has not sent it.
+ * is hidden if it opens a connection. Returns false if the address is that of a container or the host, who has not sent it,
+ * or if the sender's port could not apply policy.
  */
 __noinline int origin_check(__u32 sender, __u32 origin)
 {
 	const bool is_own = origin == ORIGIN_OWN || origin == ORIGIN_PROXY;
 	struct context *context = context_get();
 
-	if (!context)
+	if (!context || origin == ORIGIN_UNCHECKED)
 		return false;
 	if (context->source.identity == IDENTITY_HOST) {
 		context->bridge.is_hidden = sender || socket_may_relay();
-		return origin != ORIGIN_ROUTED && origin != ORIGIN_UNCHECKED;
+		return !origin_is_foreign(origin);
 	}
-	context->bridge.is_hidden = is_container(&context->source) || origin == ORIGIN_UNCHECKED ||
+	context->bridge.is_hidden = is_container(&context->source) || origin == ORIGIN_FORWARDED ||
 				    (origin == ORIGIN_ROUTED && !identity_is_world(context->source.identity));
 	/* The host's firewall refuses a connection in the name of its server. */
 	return !context->source.endpoint || is_own || (!sender && is_refusal(&context->packet));

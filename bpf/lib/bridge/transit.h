@@ -41,17 +41,41 @@ __noinline int transit_resolve(__u32 is_sent, __u32 via)
 		return 0;
 	peer = is_sent ? &context->destination : &context->source;
 	address = is_sent ? &context->packet.tuple.destination : &context->packet.tuple.source;
-	behind = is_forwardable(address) && identity_is_world(peer->identity) ? peer->identity : 0;
+	behind = is_routable(address) && identity_is_world(peer->identity) ? peer->identity : 0;
 	if (neighbour) {
 		side_of_endpoint(&neighbour->endpoint, peer);
 		peer->range = behind;
-	} else if (via == VIA_GATEWAY && !is_forwardable(address)) {
+	} else if (via == VIA_GATEWAY && !is_routable(address)) {
 		peer->identity = IDENTITY_HOST;
 	}
 	context->packet.tuple.scope =
 		transit_scope(context, is_sent ? &context->source : &context->destination, is_sent);
 	context->delivery.by_router = true;
 	return 0;
+}
+
+/*
+ * Whether an admitted packet would make a container or the host reply to an address outside that the sender may not reach
+ * itself. Replies always pass, so two containers could open a way out for each other.
+ */
+__noinline int transit_invites_reply(void)
+{
+	struct context *context = context_get();
+	const struct ipcache_entry *entry;
+	const struct tuple *tuple;
+	__u32 identity;
+
+	if (!context || context->ct.reply || identity_is_world(context->destination.identity) ||
+	    port_is_open(context->frame.ifindex, DIRECTION_EGRESS))
+		return false;
+	tuple = &context->packet.tuple;
+	if (!is_routable(&tuple->source) || bpf_map_lookup_elem(&weir_bridged, &tuple->source))
+		return false;
+	entry = ipcache_lookup(&tuple->source);
+	identity = entry ? entry->identity : IDENTITY_WORLD;
+	side_lookup(DIRECTION_EGRESS, context->source.identity, identity,
+		    identity_is_world(identity) ? IDENTITY_WORLD : PEER_ANY, policy_port(tuple, /* reply */ true));
+	return context->policy.verdict.reason != 0;
 }
 
 /* Whether an admitted packet in transit has rules that need a proxy, which cannot follow the container's routes. */
