@@ -118,7 +118,7 @@ const API: Omit<Suite, 'part'>[] = [
   {
     name: 'datapath',
     folder: 'test/kernel',
-    files: `checksum-guard datapath datapath-host dns-proxy early-load family full many-connections network-manager
+    files: `bridge-ports checksum-guard datapath datapath-host dns-proxy early-load family full many-connections network-manager
       renamed-uplinks request-redirect revoked traffic unenforced-rules upgrade upstream-proxy`,
     sharesProcess: 'by default',
     concerns: DATAPATH,

@@ -64,4 +64,5 @@ export const DROP_REASONS: Readonly<Record<number, readonly [name: string, text:
   245: ["MOVED","Connection has moved to another host"],
   246: ["NOT_IN_MESH","Other clusters reach only mesh networks"],
   247: ["BLOCKED_DOMAIN","Domain is on a block list"],
+  249: ["SOURCE_NOT_ALLOWED","Egress rules do not allow the source address"],
 };

@@ -7,6 +7,7 @@ import { describeError } from '../../base/core/index.ts';
 import type { Log, Supervisor, Task } from '../../base/core/index.ts';
 import type { ConnectionLimits } from './connection-limits.ts';
 import type { Conntrack, Removed } from './conntrack.ts';
+import type { EndpointTable } from './endpoint/table.ts';
 
 const EVERY_MS = 30_000;
 /**
@@ -18,6 +19,7 @@ const SETTLE_MS = 200;
 
 export interface ConnectionSweepsOptions {
   conntrack: Pick<Conntrack, 'sweep'>;
+  endpoints: Pick<EndpointTable, 'withAddress'>;
   limits: Pick<ConnectionLimits, 'review'>;
   supervisor: Supervisor;
   log: Log;
@@ -53,7 +55,9 @@ export class ConnectionSweeps {
     for (const address of addresses) this.#removedAddresses.add(address);
     this.#removalTimer ??= setTimeout(() => {
       this.#removalTimer = undefined;
-      const removed = [...this.#removedAddresses];
+      // On its bridges, Docker gives a free address to the very next container, whose connections must stay.
+      const { endpoints } = this.#options;
+      const removed = [...this.#removedAddresses].filter((each) => !endpoints.withAddress(each)?.isBridged);
       this.#removedAddresses.clear();
       void this.run(removed);
     }, SETTLE_MS).unref();

@@ -16,9 +16,10 @@
  * - A floating address is a service's address that moves between hosts.
  * - A mesh is several weir clusters that are connected with each other.
  *
- * The parts in this class need each other in cycles. For example, the host's firewall rules depend on the published
- * ports, which depend on the endpoints, whose devices depend on those rules. Parts outside these cycles are subsystems
- * of their own (network/subsystems/datapath-parts.ts).
+ * The parts are built in one order: devices, endpoints, published ports, services, and the host's firewall rules. An
+ * earlier part hears of a later one by a listener. Only two calls lead the other way: a published port must be free of
+ * services, and a floating address waits for the firewall rules. Parts that forwarding does not need are subsystems of
+ * their own (network/subsystems/datapath-parts.ts).
  */
 import { join } from 'node:path';
 import { cidrContains, Listeners, parseCidr } from '../../base/core/index.ts';
@@ -36,10 +37,11 @@ import { HostChanges } from './host-changes.ts';
 import { lockDatapath } from './lock.ts';
 import { BridgePorts } from './endpoint/bridge-ports.ts';
 import { EndpointDevices } from './endpoint/device.ts';
-import { EndpointTable } from './endpoint/table.ts';
+import { EndpointTable, isOnWeirNetwork } from './endpoint/table.ts';
 import type { Attachment, EndpointSpec, Owner } from './endpoint/table.ts';
 import { FloatingAddresses } from './floating/addresses.ts';
 import { Enforcement } from './policy/enforcement.ts';
+import { broadcastAddresses } from './network/broadcast-addresses.ts';
 import { HostTunnels } from './network/host-tunnels.ts';
 import { isForeign, withMeshRanges } from './network/mesh-ranges.ts';
 import { writeSubnetOptions } from './network/subnet-options.ts';
@@ -142,48 +144,29 @@ export class Datapath {
     this.floating = new FloatingAddresses({ ipcache, writeTables: () => this.hostRouting.writeTables() });
     const uplinks = (this.uplinks = this.#openUplinks(tcx));
     this.hosts = new Hosts({ ...options, netlink, maps, ipcache, uplinks, routing, tunnel: options.tunnel });
-    this.hostRouting = this.#openHostRouting();
+    const onDevice = (): void => this.updateNetworks();
+    this.overlay = new Overlay({ netlink, object, ipcache, enforcement: this.enforcement, onDevice });
     this.#pins = new Pins(this.object, options);
     this.repairs = new Repairs(supervisor);
-    this.problems = new HostProblems(log);
-    this.#hostDevice = new HostDevice({
-      netlink,
-      subnets,
-      mesh,
-      nodeAddresses,
-      problems: this.problems,
-      tunnel,
-    });
-    this.localSegments = options.localSegments === true && hasLocalSegments();
-    this.#devices = new EndpointDevices({
-      netlink,
-      object,
-      tcx,
-      log,
-      localSegments: this.localSegments,
-      host: this.#hostDevice,
-      needsAddresses: () => this.hostRouting.hasRedirects,
-      problems: this.problems,
-    });
-    const mtu = this.hosts.mtuOf.bind(this.hosts);
-    this.endpoints = new EndpointTable({
+    const problems = (this.problems = new HostProblems(log));
+    const host = new HostDevice({ netlink, subnets, mesh, nodeAddresses, problems, tunnel });
+    this.#hostDevice = host;
+    const localSegments = (this.localSegments = options.localSegments === true && hasLocalSegments());
+    this.#devices = new EndpointDevices({ netlink, object, tcx, log, localSegments, host, problems });
+    const endpoints = (this.endpoints = new EndpointTable({
       devices: this.#devices,
       ports: new BridgePorts({ netlink, object }),
       maps,
-      mtu,
+      mtu: this.hosts.mtuOf.bind(this.hosts),
       log,
-    });
-    const limits = (this.connectionLimits = new ConnectionLimits({ object, endpoints: this.endpoints, log }));
-    this.#sweeps = new ConnectionSweeps({ conntrack: this.conntrack, limits, supervisor, log });
+    }));
+    const limits = (this.connectionLimits = new ConnectionLimits({ object, endpoints, log }));
+    this.#sweeps = new ConnectionSweeps({ conntrack: this.conntrack, endpoints, limits, supervisor, log });
     this.ports = this.#openPublishedPorts();
     this.balancer = this.#openBalancer();
-    this.overlay = new Overlay({
-      netlink,
-      object,
-      ipcache,
-      enforcement: this.enforcement,
-      onDevice: () => this.updateNetworks(),
-    });
+    this.hostRouting = this.#openHostRouting();
+    this.balancer.onExposed.add((before, now) => this.hostRouting.noteExposed(before, now));
+    this.hostRouting.onRedirects.add((hasRedirects) => this.#devices.requireAddresses(hasRedirects));
   }
 
   #openUplinks(tcx: boolean): Uplinks {
@@ -193,7 +176,7 @@ export class Datapath {
   }
 
   #openBalancer(): Balancer {
-    const balancer = new Balancer({
+    return new Balancer({
       sockets: new ConnectedSockets({ ...this.#options, maps: this.object.maps }),
       maps: this.object.maps,
       ipcache: this.ipcache,
@@ -202,8 +185,6 @@ export class Datapath {
       skipsStack: this.#options.hostRouting === 'direct',
       isContainer: (address) => this.#isInWeirNetwork(address),
     });
-    balancer.onExposed.add((before, now) => this.hostRouting.noteExposed(before, now));
-    return balancer;
   }
 
   #openPublishedPorts(): PublishedPorts {
@@ -316,12 +297,15 @@ export class Datapath {
    * UserError POLICY_TOO_LARGE if the policy map has no space for the identity's entries.
    */
   async activateEndpoint(key: string, owner: Owner): Promise<void> {
-    const before = this.endpoints.get(key)?.owner;
+    const { owner: before, isBridged, gateways = [] } = this.endpoints.get(key) ?? {};
     try {
       this.enforcement.addIdentity(owner.identity, owner.labels);
       if (owner.former) this.enforcement.addIdentity(owner.former.identity, owner.former.labels);
       writeFormer(this.object.maps, owner);
       this.updateNetworks();
+      // The gateway of a new bridge would count as the world until the next check of the host.
+      if (isBridged && !gateways.every((each) => this.ipcache.sources.host.includes(each)))
+        this.#updateAddresses();
       this.hostRouting.update();
       this.endpoints.activate(key, owner);
       if (before?.identity === owner.identity && networksKey(before) !== networksKey(owner))
@@ -367,7 +351,8 @@ export class Datapath {
     if (endpoint === undefined) return;
     for (const identity of ownerIdentities(endpoint.owner)) this.#releaseIdentity(identity);
     this.#sweeps.soon(endpoint.addresses);
-    this.hostRouting.noteRemoved(endpoint.addresses);
+    // netfilter's entries for a bridge are Docker's, and the container may go on without weir.
+    if (!endpoint.isBridged) this.hostRouting.noteRemoved(endpoint.addresses);
   }
 
   /** Releases the datapath, after waiting for tasks in progress, such as the deletion of devices. Idempotent. */
@@ -437,7 +422,10 @@ export class Datapath {
 
   /** Describes the subnets whose packets a routing rule of the host sends somewhere other than to their containers. */
   divertedRoutes(): string[] {
-    const addresses = this.endpoints.list().flatMap((each) => (each.isBridged ? [] : each.addresses));
+    const addresses = this.endpoints
+      .list()
+      .filter(isOnWeirNetwork)
+      .flatMap((endpoint) => endpoint.addresses);
     const subnets = (this.#options.subnets?.() ?? []).map(({ cidr }) => cidr);
     const uplink = this.#options.hostRouting === 'direct' ? undefined : this.uplinks.current[0]?.ifindex;
     return divertedRoutes(this.netlink, addresses, subnets, uplink);
@@ -496,10 +484,12 @@ export class Datapath {
   #updateAddresses(): void {
     const cluster = this.#options.clusterCidrs();
     const external = this.#hostDevice.routesWithin(cluster.map(parseCidr));
+    const addresses = this.netlink.addresses();
+    this.object.maps.broadcast.replace(broadcastAddresses(addresses).map((address) => [address, 0]));
     this.ipcache.update({
       ...withMeshRanges({ cluster, external }, this.#options.mesh),
       native: this.#options.nativeCidrs,
-      host: uniqueAddresses(this.floating.exclude(this.netlink.addresses())),
+      host: uniqueAddresses(this.floating.exclude(addresses)),
     });
   }
 }

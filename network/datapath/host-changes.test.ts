@@ -47,3 +47,7 @@ test('a failed repair of endpoints checks everything', (context) => {
     ['weir7,weir7c', 'all'],
   );
 });
+
+test("a new port of one of Docker's bridges does not check everything", (context) => {
+  assert.deepEqual(stepsAfter(context, [['link', ['veth01234ab']]]), ['veth01234ab']);
+});

@@ -8,6 +8,8 @@ import type { Netlink } from '../../base/kernel/index.ts';
 const SETTLE_MS = 200;
 /** The names of both ends of the veth pair of an endpoint, a container's interface on one network: weir7 and weir7c. */
 const ENDPOINT_DEVICE = /^weir[1-9]\d*c?$/;
+/** The names of the veth pairs that Docker makes for its own bridges. */
+const DOCKER_DEVICE = /^veth[\da-f]{7}$/;
 
 export interface HostChangesOptions {
   netlink: Pick<Netlink, 'watch'>;
@@ -36,7 +38,8 @@ export class HostChanges {
     this.#options = options;
     this.#watch = options.netlink.watch((what, links) => {
       const endpointLinks = links?.every((name) => ENDPOINT_DEVICE.test(name)) === true ? links : undefined;
-      if (what !== 'address' && endpointLinks !== undefined) this.#scheduleCheck(endpointLinks);
+      const isOfContainer = (name: string): boolean => ENDPOINT_DEVICE.test(name) || DOCKER_DEVICE.test(name);
+      if (what !== 'address' && links?.every(isOfContainer)) this.#scheduleCheck(links);
       else this.note();
       if (what === 'link') options.onLink(endpointLinks);
     });

@@ -94,3 +94,4 @@ export { type DockerdSettings, DockerSettings } from './stack/docker-settings.ts
 export { enableForwarding } from './endpoint/forwarding.ts';
 export { ADMITTED, type BridgePort, BridgePorts, releasePort } from './endpoint/bridge-ports.ts';
 export { randomMac } from './endpoint/table.ts';
+export { isOnWeirNetwork } from './endpoint/table.ts';

@@ -30,14 +30,14 @@ class FakeGuard {
 function setUp(
   t: TestContext,
   identities: number[],
-  { guarded = [] as number[], stuck = new Set<number>() } = {},
+  { guarded = [] as number[], stuck = new Set<number>(), isBridged = false } = {},
 ) {
   const { enforcement } = committed(t);
   enforcement.addIdentity(RESTRICTED, ['container:weir.egress=none']);
   enforcement.addIdentity(OPEN, []);
   const endpoints = [{ ifindex: 0 } as Endpoint];
   const add = (identity: number): unknown =>
-    endpoints.push({ ifindex: endpoints.length, owner: { identity } as Owner } as Endpoint);
+    endpoints.push({ ifindex: endpoints.length, isBridged, owner: { identity } as Owner } as Endpoint);
   identities.forEach(add);
   const [guard, problems] = [new FakeGuard(), new HostProblems(silentLog)];
   guard.devices = guarded;
@@ -113,4 +113,9 @@ test('containers that an earlier version has protected get their offload back on
   stuck.clear();
   await activate(RESTRICTED);
   assert.deepEqual([offloaded, problems.list()], [[2, 1], []]);
+});
+
+test('a container on a bridge is guarded, and keeps its own setting of checksum offload', (t) => {
+  const { guard, offloaded } = setUp(t, [RESTRICTED], { isBridged: true });
+  assert.deepEqual([guard.devices, offloaded], [[1], []]);
 });

@@ -24,7 +24,7 @@ export function protectEgressRules(
   const guard = (): void => checksumGuard.guard(withEgressRules().map(({ ifindex }) => ifindex));
   // Earlier versions had no guard, and turned off checksum offload in containers with egress rules instead. It is
   // turned on again in these containers only. All others keep their own setting.
-  const withoutOffload = new Set(withEgressRules().filter((endpoint) => !isGuarded(endpoint)));
+  const withoutOffload = new Set(withEgressRules().filter((each) => !each.isBridged && !isGuarded(each)));
   const restoreOffload = (endpoint: Endpoint): void => {
     interfaces.restoreOffload(endpoint);
     withoutOffload.delete(endpoint);

@@ -6,6 +6,7 @@
 import type { api, Checks } from '../../base/core/index.ts';
 import { SIZABLE, type SizableMap } from '../../bpf/index.ts';
 import type { Datapath } from './datapath.ts';
+import { isOnWeirNetwork } from './endpoint/table.ts';
 import { tcpTrackingWarning } from './floating/tcp-tracking.ts';
 import { hostRoutingStatus } from './stack/status.ts';
 
@@ -101,7 +102,7 @@ function firewall(datapath: Datapath): api.Component {
   const status = hostRoutingStatus(
     datapath.hostRouting,
     hasFloating,
-    datapath.endpoints.list().some(({ isBridged }) => !isBridged),
+    datapath.endpoints.list().some(isOnWeirNetwork),
   );
   // A floating address can move only if the cluster has other hosts.
   const canMove = hasFloating && (datapath.hosts.facts?.size ?? 0) > 0;

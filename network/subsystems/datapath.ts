@@ -12,6 +12,7 @@ import {
   Datapath,
   datapathChecks,
   hostRulesComparisons,
+  isOnWeirNetwork,
   type NetworkOwners,
   noteReservedPorts,
 } from '../datapath/index.ts';
@@ -105,7 +106,7 @@ export const datapathSubsystem = defineSubsystem({
     followChanges(datapath, inputs);
     const status = datapathChecks(datapath, enlargedMaps);
     const comparisons = hostRulesComparisons(datapath.hostRouting, () =>
-      datapath.endpoints.list().some(({ isBridged }) => !isBridged),
+      datapath.endpoints.list().some(isOnWeirNetwork),
     );
     return { datapath, status, comparisons, restore: () => datapath.start(), close: () => datapath.close() };
   },

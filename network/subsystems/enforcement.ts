@@ -63,7 +63,7 @@ export const enforcementSubsystem = defineSubsystem({
  */
 function renewNeighbours({ endpoints, object, problems }: Datapath, interfaces: ContainerInterfaces): void {
   problems.attempt('renew the neighbours of containers', () => {
-    const active = endpoints.list().filter(({ owner }) => owner !== undefined);
+    const active = endpoints.list().filter(({ owner, isBridged }) => owner !== undefined && !isBridged);
     object.once('neighbours', () =>
       changeEach(active, (endpoint) => interfaces.forgetFormerNeighbours(endpoint)),
     );

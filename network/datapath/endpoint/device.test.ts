@@ -15,7 +15,6 @@ function requestsToRepair(indexes: number[]): string[] {
         routes: (_table, ifindex) => list('routes', ifindex),
         neighbours: (ifindex) => list('neighbours', ifindex),
       },
-      needsAddresses: () => false,
       problems: { attempt: () => {} },
     }),
   );

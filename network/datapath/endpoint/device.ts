@@ -30,12 +30,6 @@ export interface EndpointDevicesOptions {
   /** Whether containers of this host may use larger TCP segments with each other. */
   localSegments: boolean;
   host: Pick<HostDevice, 'sourceFor'>;
-  /**
-   * Whether the devices need an address of the host, which is so if the host has a REDIRECT rule in netfilter.
-   * Otherwise they get none, because a network manager may delete the address, and Linux then deletes the device's
-   * routes too.
-   */
-  needsAddresses: () => boolean;
   problems: HostProblems;
   log: Log;
 }
@@ -73,10 +67,20 @@ function hostPrefix(address: string): string {
 export class EndpointDevices {
   readonly #options: EndpointDevicesOptions;
   readonly #programs: EndpointPrograms;
+  #needsAddresses = false;
 
   constructor(options: EndpointDevicesOptions) {
     this.#options = options;
     this.#programs = new EndpointPrograms(options);
+  }
+
+  /**
+   * Sets whether the devices need an address of the host, which is so if the host has a REDIRECT rule in netfilter.
+   * Otherwise they get none, because a network manager may delete the address, and Linux then deletes the device's
+   * routes too.
+   */
+  requireAddresses(areNeeded: boolean): void {
+    this.#needsAddresses = areNeeded;
   }
 
   /** Creates a veth pair, with both ends down. Returns the index of the host side. */
@@ -160,7 +164,7 @@ export class EndpointDevices {
       });
       // netfilter's REDIRECT rewrites the destination to an address of the input device, and drops the packet if it has
       // none.
-      if (source !== undefined && this.#options.needsAddresses())
+      if (source !== undefined && this.#needsAddresses)
         netlink.addAddress(ifindex, hostPrefix(source), { noPrefixRoute: true });
     }
   }
@@ -198,8 +202,8 @@ export class EndpointDevices {
 
   /** Returns a test for whether a device has the source addresses that the host uses towards its container. */
   #sourceCheck(): (config: DeviceConfig) => boolean {
-    const { netlink, host, needsAddresses } = this.#options;
-    if (!needsAddresses()) return () => true;
+    const { netlink, host } = this.#options;
+    if (!this.#needsAddresses) return () => true;
     const present = new Set(netlink.addresses().map(({ address, ifindex }) => `${address} ${ifindex}`));
     return ({ ifindex, addresses, gateways }) =>
       addresses

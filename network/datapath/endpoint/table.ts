@@ -167,6 +167,11 @@ function endpointDevice({ hostInterface, ifindex }: Endpoint): { name: string; i
   return { name: hostInterface, ifindex };
 }
 
+/** Whether weir has made the endpoint's device, and routes its traffic. */
+export function isOnWeirNetwork({ isBridged }: Endpoint): boolean {
+  return !isBridged;
+}
+
 /** Whether an endpoint is active, and has a veth pair that weir keeps up. */
 function hasOpenPair({ owner, isBridged }: Endpoint): boolean {
   return owner !== undefined && !isBridged;

@@ -132,8 +132,8 @@ function hasOthers({ others, otherAddresses }: NetworkOwners): boolean {
 }
 
 export class HostRouting {
-  /** Called when `hasRedirects` has become true. */
-  readonly onRedirects = new Listeners();
+  /** Called when the host has got its first REDIRECT rule, or has lost its last one. */
+  readonly onRedirects = new Listeners<[hasRedirects: boolean]>();
   /** Called with all chains after they may have changed. If a listener throws, the check is repeated. */
   readonly onChains = new Listeners<[readonly Chain[]]>();
   /** Called at each change of nf_tables, before the pause between two checks. Listeners must be quick, and not throw. */
@@ -177,7 +177,7 @@ export class HostRouting {
   }
 
   /** Whether the host has a REDIRECT rule, which needs an address on the device of a container. */
-  get hasRedirects(): boolean {
+  get #hasRedirects(): boolean {
     return this.#state.chains.some(({ rules }) => rules.some(({ redirects }) => redirects));
   }
 
@@ -364,9 +364,9 @@ export class HostRouting {
     if (!hasChanged && started < this.#nextCheckAt) return;
     const since = this.#deferredSince ?? started;
     this.#deferredSince = hasChanged && started - since < maxDeferralMs ? since : undefined;
-    const hadRedirects = this.hasRedirects;
+    const hadRedirects = this.#hasRedirects;
     this.#check();
-    if (this.hasRedirects && !hadRedirects) this.onRedirects.emit();
+    if (this.#hasRedirects !== hadRedirects) this.onRedirects.emit(!hadRedirects);
     const now = performance.now();
     this.#pauseEnd = now + Math.min(Math.max((now - started) * PAUSE_FACTOR, MIN_PAUSE_MS), POLL_MS);
     this.#nextCheckAt = now + this.#validityMs();
