@@ -17,6 +17,8 @@ const CODECS: Record<string, Codec> = {
   config: { size: l.configSize, decode: l.decodeConfig, encode: l.encodeConfig, unused: 2 },
   endpoint: { size: l.endpointSize, decode: l.decodeEndpoint, encode: l.encodeEndpoint, unused: 2 },
   device: { size: l.deviceSize, decode: l.decodeDevice, encode: l.encodeDevice, unused: 6 },
+  bridges: { size: l.bridgesSize, decode: l.decodeBridges, encode: l.encodeBridges, unused: 1 },
+  portKey: { size: l.portKeySize, decode: l.decodePortKey, encode: l.encodePortKey, unused: 0 },
   claimKey: { size: l.claimKeySize, decode: l.decodeClaimKey, encode: l.encodeClaimKey, unused: 0 },
   claim: { size: l.claimSize, decode: l.decodeClaim, encode: l.encodeClaim, unused: 0 },
   ipcacheKey: { size: l.ipcacheKeySize, decode: l.decodeIpcacheKey, encode: l.encodeIpcacheKey, unused: 0 },
