@@ -116,6 +116,8 @@ const portKey = codec(layout.portKeySize, layout.encodePortKey, layout.decodePor
 const claimKey = codec(layout.claimKeySize, layout.encodeClaimKey, layout.decodeClaimKey);
 const claim = codec(layout.claimSize, layout.encodeClaim, layout.decodeClaim);
 const wireguard = codec(layout.wireguardSize, layout.encodeWireguard, layout.decodeWireguard);
+const fragmentKey = codec(layout.fragmentKeySize, layout.encodeFragmentKey, layout.decodeFragmentKey);
+const fragmentEntry = codec(layout.fragmentEntrySize, layout.encodeFragmentEntry, layout.decodeFragmentEntry);
 
 /** Returns zeros for all CPUs, whatever value is written: the agent can only reset a counter. */
 function encodeMetric(): Buffer {
@@ -155,11 +157,7 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
     nat: typed('weir_nat', natKey, natEntry),
     share: typed('weir_share', number32, share),
     ctSize: typed('weir_ct_size', number32, number32),
-    fragment: typed(
-      'weir_fragment',
-      codec(l.fragmentKeySize, l.encodeFragmentKey, l.decodeFragmentKey),
-      codec(l.fragmentEntrySize, l.encodeFragmentEntry, l.decodeFragmentEntry),
-    ),
+    fragment: typed('weir_fragment', fragmentKey, fragmentEntry),
     service: typed('weir_service', serviceKey, service, startEpoch),
     source: typed('weir_source', codec(l.sourceKeySize, l.encodeSourceKey, l.decodeSourceKey), address),
     frontend: typed('weir_frontend', serviceKey, service),
