@@ -13,7 +13,7 @@ It disconnects all containers from weir's networks, and removes these from Docke
 It refuses while Compose projects use them, unless WEIR_FORCE_REMOVAL=1 is set.
 
 With ${CHECK}, it only looks for such projects, and changes nothing. The agent may run.
-With ${FIREWALL_ONLY}, it only lifts the host firewall and the block lists until the agent starts.`;
+With ${FIREWALL_ONLY}, it only lifts the host firewall, the block lists and the rules on Docker's bridges until the agent starts.`;
 
 const HEADING: HelpHeading = { name: 'weir cleanup', description: EFFECT };
 

@@ -10,6 +10,7 @@ import { apiSocket } from '../base/feature/index.ts';
 import { lockFolder } from '../base/kernel/index.ts';
 import { requireNoStacks } from '../features/adopt/feature.ts';
 import { blockFeature } from '../features/block/feature.ts';
+import { bridgesFeature } from '../features/bridges/feature.ts';
 import { firewallFeature } from '../features/firewall/feature.ts';
 import { USER_SOCKET } from './api/user-socket.ts';
 import { CODE_CACHE } from './code-cache.ts';
@@ -20,7 +21,7 @@ import { FEATURES } from './features.ts';
 const NOT_REMOVABLE = new Set(['ENOTEMPTY', 'EEXIST', 'EBUSY']);
 
 export interface CleanUpOptions {
-  /** Only turns off the host firewall and the block lists. They apply again when the agent starts. */
+  /** Only turns off the host firewall, the block lists and the rules on bridges. They apply again when the agent starts. */
   firewallOnly: boolean;
   /** Only checks that no Compose project needs weir. The agent may run. */
   checkOnly: boolean;
@@ -62,7 +63,9 @@ async function excludeAgents(config: AgentConfig): Promise<Disposable | undefine
 
 async function removeAll(config: AgentConfig, { firewallOnly, print }: CleanUpOptions): Promise<unknown[]> {
   const errors: unknown[] = [];
-  for (const feature of firewallOnly ? [firewallFeature, blockFeature] : FEATURES.toReversed()) {
+  for (const feature of firewallOnly
+    ? [bridgesFeature, firewallFeature, blockFeature]
+    : FEATURES.toReversed()) {
     try {
       for await (const line of (await feature.cleanUp?.(config)) ?? []) print(line);
     } catch (error) {

@@ -15,7 +15,7 @@ const USAGE = `Usage: weir firewall-table load|remove [options of weir agent]
 Loads the table of the host firewall as the agent has last saved it, or removes it until the agent starts.
 After a boot, load also puts the block lists into force, and makes containers on Docker's bridges wait for their rules.`;
 
-type Folders = Pick<AgentConfig, 'stateDir' | 'runDir' | 'bpffs'>;
+type Folders = Pick<AgentConfig, 'stateDir' | 'runDir' | 'bpffs'> & Partial<Pick<AgentConfig, 'bridges'>>;
 
 /**
  * Returns the configured folders, or undefined for --help. Without arguments, an invalid configuration falls back to

@@ -114,7 +114,7 @@ paths:
         default: { $ref: '#/components/responses/Error' }
     put:
       operationId: setBridges
-      summary: Turn the rules on Docker's own bridges of this host on or off
+      summary: Turn the rules on Docker's own bridges of a host on or off
       requestBody:
         required: true
         content: { application/json: { schema: { $ref: '#/components/schemas/BridgesChoice' } } }
@@ -122,6 +122,19 @@ paths:
         '200':
           description: The new state, which is stored and in force
           content: { application/json: { schema: { $ref: '#/components/schemas/Bridges' } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/bridges/preview:
+    get:
+      operationId: previewBridges
+      summary: List what applies to the running containers on Docker's bridges while the rules are on
+      parameters:
+        - { name: allHosts, in: query, description: 'Default: only this host', schema: { type: boolean } }
+      responses:
+        '200':
+          description: This host, and then the others
+          content:
+            application/json:
+              schema: { type: array, items: { $ref: '#/components/schemas/BridgesPreview' } }
         default: { $ref: '#/components/responses/Error' }
   /v1/cuts:
     post:
@@ -1902,6 +1915,32 @@ components:
       required: ['on']
       properties:
         'on': { type: boolean }
+        node: { type: string, description: 'A host of the cluster. Default: this one' }
+    BridgesPreview:
+      type: object
+      additionalProperties: false
+      required: [node, state, containers, domainLists]
+      properties:
+        node: { type: string }
+        state: { type: string, enum: ['on', 'off', no-docker, unknown] }
+        obstacle: { type: string, description: Why the rules cannot be turned on there }
+        containers: { type: array, items: { $ref: '#/components/schemas/BridgedContainer' } }
+        domainLists: { type: array, items: { type: string }, description: The block lists that have domains }
+    BridgedContainer:
+      type: object
+      additionalProperties: false
+      required: [name, project, service, rules]
+      properties:
+        name: { type: string }
+        project: { type: string, description: Empty if it has none }
+        service: { type: string, description: Empty if it has none }
+        rules:
+          {
+            type: array,
+            items: { type: string },
+            description: Its labels and the imported rules that select it,
+          }
+        refusal: { type: string, description: Why it is cut off while the rules are on }
     Bridges:
       type: object
       additionalProperties: false
@@ -1966,7 +2005,12 @@ components:
         project: { type: string, description: Empty if it has none }
         service: { type: string, description: Empty if it has none }
         networks: { type: array, items: { type: string }, description: Its networks of all drivers }
-        isOnWeir: { type: boolean, description: Whether it has an interface of its own on a weir network }
+        isOnWeir: { type: boolean, description: Whether rules apply to an interface of its own }
+        cutOff: { type: string, description: Why weir keeps it off its bridges }
+        advice:
+          type: array
+          description: What has no effect on its bridges, each with the remedy
+          items: { type: string }
         networkOf: { type: string, description: The container whose network namespace it uses }
         bypasses:
           type: array

@@ -17,6 +17,7 @@ import { readBuild } from '../base/core/installation.ts';
 import { addKvstore } from '../cluster/cli.ts';
 import { addAdopt } from '../features/adopt/cli.ts';
 import { addBlock } from '../features/block/cli.ts';
+import { addBridges } from '../features/bridges/cli.ts';
 import { addCni } from '../features/cni/cli.ts';
 import { addCut } from '../features/cut/cli.ts';
 import { addFirewall } from '../features/firewall/cli.ts';
@@ -95,7 +96,7 @@ const GROUPS: Record<string, readonly ((program: Command, context: Context) => v
   'Sandboxes and secrets:': [addAllow, addReport, addPreset, addSecret, addCa],
   'Traffic and containers:': [addTop, addMonitor, addMetrics, addEndpoint, addIdentity, addFqdn],
   'Several hosts and other runtimes:': [addCluster, addNode, addHealth, addMesh, addCni, addKubernetes],
-  'Networks and services:': [addService, addFloating, addInventory],
+  'Networks and services:': [addBridges, addService, addFloating, addInventory],
   [ADMINISTRATION]: [addAgentCommands, addNotify, addVersion, addCompletion],
   'Debugging:': [addBugtool, addBpf, addKvstore],
 };

@@ -70,6 +70,10 @@ export class Extensions {
   }>('otherRuntime');
   /** Wrappers around the calls with which a container joins and leaves a network. `endpointsSubsystem` reads them. */
   readonly memberships: Wrapper<Membership>[] = [];
+  /** The checks of labels among `memberships`, which throw, for finding out beforehand whether a container can join. */
+  readonly labelChecks: ((labels: Record<string, string>) => void)[] = [];
+  /** Whether a container is on one of Docker's bridges, and rules hold there. */
+  readonly isBridged = new ExtensionSlot<(containerId: string) => boolean>('isBridged');
   /** A wrapper around the datapath's calls for endpoints. `endpointsSubsystem` reads it. */
   readonly endpointDatapath = new ExtensionSlot<Wrapper<EndpointDatapath>>('endpointDatapath');
   /** Functions that return additional identity labels for a container, from its addresses. */

@@ -171,9 +171,9 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   { name: 'adopt', files: 'adopt', peers: 'dockerd-28', concerns: 'features/adopt' },
   {
     name: 'scene "restarts"',
-    files: 'addresses dockerd first-packet history policy-change status',
+    files: 'addresses bridge-commands dockerd first-packet history policy-change status',
     sharesProcess: 'by default',
-    concerns: 'agent driver ipam network observe/history',
+    concerns: 'agent driver features/bridges ipam network observe/history',
   },
   {
     name: 'scene "one host"',

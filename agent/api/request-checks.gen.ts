@@ -7,6 +7,7 @@ const Options = c.object({
 }, ['policyAuditMode']);
 const BridgesChoice = c.object({
   on: c.boolean,
+  node: c.text(),
 }, ['on']);
 const CutRequest = c.object({
   containers: c.list(c.text(), 1),
@@ -285,6 +286,11 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
   },
   setBridges: {
     body: BridgesChoice,
+  },
+  previewBridges: {
+    query: {
+      allHosts: c.single(c.flag),
+    },
   },
   changeCuts: {
     body: CutRequest,

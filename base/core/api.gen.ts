@@ -161,6 +161,28 @@ export interface Endpoint {
 }
 export interface BridgesChoice {
   on: boolean;
+  /** A host of the cluster. Default: this one */
+  node?: string;
+}
+export interface BridgesPreview {
+  node: string;
+  state: 'on' | 'off' | 'no-docker' | 'unknown';
+  /** Why the rules cannot be turned on there */
+  obstacle?: string;
+  containers: BridgedContainer[];
+  /** The block lists that have domains */
+  domainLists: string[];
+}
+export interface BridgedContainer {
+  name: string;
+  /** Empty if it has none */
+  project: string;
+  /** Empty if it has none */
+  service: string;
+  /** Its labels and the imported rules that select it */
+  rules: string[];
+  /** Why it is cut off while the rules are on */
+  refusal?: string;
 }
 export interface Bridges {
   on: boolean;
@@ -209,8 +231,12 @@ export interface ListedContainer {
   service: string;
   /** Its networks of all drivers */
   networks: string[];
-  /** Whether it has an interface of its own on a weir network */
+  /** Whether rules apply to an interface of its own */
   isOnWeir: boolean;
+  /** Why weir keeps it off its bridges */
+  cutOff?: string;
+  /** What has no effect on its bridges, each with the remedy */
+  advice?: string[];
   /** The container whose network namespace it uses */
   networkOf?: string;
   /** Why rules would not hold for it, whether or not it has any */
@@ -2006,6 +2032,12 @@ export interface Operations {
     query: Record<string, never>;
     body: BridgesChoice;
     result: Bridges;
+  };
+  previewBridges: {
+    id: undefined;
+    query: { allHosts?: boolean };
+    body: undefined;
+    result: BridgesPreview[];
   };
   changeCuts: {
     id: undefined;

@@ -12,6 +12,7 @@ export const OPERATIONS = {
   listContainers: ['get', '/v1/containers'],
   getBridges: ['get', '/v1/bridges'],
   setBridges: ['put', '/v1/bridges'],
+  previewBridges: ['get', '/v1/bridges/preview'],
   changeCuts: ['post', '/v1/cuts'],
   listIdentities: ['get', '/v1/identities'],
   getIdentity: ['get', '/v1/identities/{id}'],

@@ -10,6 +10,7 @@ import {
   withOutput,
 } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
+import { rethrowWithWaiting } from '../../features/bridges/cli.ts';
 
 interface Options extends OutputOptions {
   brief?: boolean;
@@ -42,7 +43,7 @@ export function addStatus(program: Command, context: Context): void {
     .option('--brief', 'print one line')
     .option('-v, --verbose', 'show the details of all components')
     .action(async (options: Options, command: Command) => {
-      const status = await context.client(command).call('getStatus');
+      const status = await context.client(command).call('getStatus').catch(rethrowWithWaiting);
       await show(context.io, options, status, (value) =>
         options.brief === true ? brief(value) : human(value, options),
       );

@@ -30,6 +30,8 @@ export interface ReconcilerOptions {
   onContainerEvent?: (event: DockerEvent) => void;
   /** Whether a container has policy rules in its labels and uses `--network container:NAME`. Default: none does. */
   isGuest?: (containerId: string) => boolean;
+  /** Whether a container is on a bridge on which rules hold. It may start before it has an endpoint. Default: none is. */
+  isBridged?: (containerId: string) => boolean;
   /** Called after the removal of an endpoint that Docker no longer has, so that its address can be released. */
   onEndpointLost?: (endpoint: EndpointView) => void | Promise<void>;
   /** Called after the removal of a network that Docker no longer has, so that its pools can be released. */
@@ -265,15 +267,18 @@ export class Reconciler {
 
   /** Warns if a container has labels for weir but is on none of its networks. */
   #warnAboutLabels(id: string, attributes: Record<string, string>): void {
-    const { endpoints, log, isGuest = () => false } = this.#options;
+    const { endpoints, log, isGuest = () => false, isBridged } = this.#options;
     const all = Object.keys(attributes).filter((key) => key.startsWith('weir.'));
     // A guest (`--network container:NAME`) has no endpoint, but its rules do apply.
     const labels = all.filter((key) => !(isPolicyKey(key) && isGuest(id)));
-    if (labels.length === 0 || endpoints.ofContainer(id).length > 0) return;
-    log.warn('labels of a container have no effect: it is on no weir network', {
-      container: attributes['name'] ?? id,
-      labels: labels.join(', '),
-    });
+    if (labels.length === 0 || endpoints.ofContainer(id).length > 0 || isBridged?.(id)) return;
+    log.warn(
+      'labels of a container have no effect: it is on no weir network (for a bridge, run `weir bridges on`)',
+      {
+        container: attributes['name'] ?? id,
+        labels: labels.join(', '),
+      },
+    );
   }
 
   /** Records that a container joins or leaves a network of another driver. */

@@ -24,7 +24,7 @@ export interface ConnectedContainer {
   labels: Record<string, string>;
   /** The value of `--network`, such as "host" or "container:ID". */
   networkMode: string;
-  networks: { id: string; name: string }[];
+  networks: { id: string; name: string; isBridge?: true }[];
   /** The paths of the host that it mounts. */
   mounts: string[];
   ports: { address: string; hostPort: number; port: number; protocol: string }[];
@@ -91,6 +91,7 @@ export function toRunningContainers({ containers, networks, version }: Listed): 
  */
 export function toConnectedContainers(listed: Listed): ConnectedContainer[] {
   const running = toRunningContainers(listed);
+  const drivers = new Map((listed.networks as ListedNetwork[]).map(({ Id, Driver }) => [Id, Driver]));
   return (listed.containers as ListedContainer[]).map((container, at) => {
     const { id, name, ports } = running[at]!;
     const onHost = (container.Ports ?? []).flatMap(({ IP = '0.0.0.0', PrivatePort, PublicPort, Type }) =>
@@ -110,7 +111,11 @@ export function toConnectedContainers(listed: Listed): ConnectedContainer[] {
       name,
       labels: container.Labels ?? {},
       networkMode: container.HostConfig?.NetworkMode ?? '',
-      networks: networks.map(([network, { NetworkID = '' }]) => ({ id: NetworkID, name: network })),
+      networks: networks.map(([network, { NetworkID = '' }]) => ({
+        id: NetworkID,
+        name: network,
+        ...(drivers.get(NetworkID) === 'bridge' && { isBridge: true as const }),
+      })),
       mounts: (container.Mounts ?? []).flatMap(({ Source }) => Source || []),
       ports: [...onHost, ...routed.map((each) => ({ ...each, hostPort: each.port }))],
     };

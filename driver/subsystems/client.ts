@@ -180,5 +180,5 @@ export function unprotected({
   if (config.policyLabels === 'off') return undefined;
   const names = files.unprotected((id) => networks.findAny(id) !== undefined);
   if (names.length === 0) return undefined;
-  return `rules in labels do not apply on networks of other drivers: disconnect ${names.join(', ')} from them`;
+  return `rules in labels do not apply on networks of other drivers: disconnect ${names.join(', ')} from them, or for a bridge run \`weir bridges on\``;
 }

@@ -75,6 +75,7 @@ export const dockerServicesSubsystem = defineSubsystem({
 export const dockerEventsSubsystem = defineSubsystem({
   name: 'Docker events',
   needs: [
+    extensionsSubsystem,
     networksSubsystem,
     datapathSubsystem,
     dockerSubsystem,
@@ -96,6 +97,7 @@ export const dockerEventsSubsystem = defineSubsystem({
       hasDocker,
       networks,
       endpoints,
+      isBridged: (id) => inputs.extensions.isBridged.value?.(id) === true,
       onConnect: () => {
         states.handleConnect();
         labels.handleConnect();

@@ -72,7 +72,7 @@ export const storedListsSubsystem = defineSubsystem({
 });
 
 /** Reads the blocked domains, and has the agent's DNS servers refuse them from their first query on. */
-const domainsSubsystem = defineSubsystem({
+export const domainsSubsystem = defineSubsystem({
   name: 'blocked domains',
   needs: [storedListsSubsystem, dnsSubsystem],
   open: async ({ storedLists, blockedNames, supervisor }): Promise<Subsystem & { domains: DomainLists }> => {
@@ -199,7 +199,7 @@ function bypassWarnings({ domains, endpoints }: Inputs): string[] {
   ].toSorted();
   if (names.length === 0) return [];
   return [
-    `direct queries for blocked domains pass on networks of other drivers: disconnect ${names.join(', ')} from them`,
+    `direct queries for blocked domains pass on networks of other drivers: disconnect ${names.join(', ')} from them, or for a bridge run \`weir bridges on\``,
   ];
 }
 

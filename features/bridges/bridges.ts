@@ -1,9 +1,13 @@
 /** Turns the rules on Docker's own bridges on and off in the running agent, and reports the containers that are cut off. */
 import { type api, KeyedLock, monotonicClock, UserError } from '../../base/core/index.ts';
 import { BridgePhase } from '../../bpf/index.ts';
+import type { DockerFiles } from '../../driver/index.ts';
 import { isChosen, releaseBridges, saveChoice } from './choice.ts';
 import type { Waiting } from './containers.ts';
+import { DockerState } from './docker-state.ts';
+import { driverAdvice } from './driver-labels.ts';
 import { Gate } from './gate.ts';
+import { requireOnHost, requireSupport } from './requirements.ts';
 import type { BridgesConfig } from './settings.ts';
 import { BridgeWatch, type WatchSources } from './watch.ts';
 
@@ -18,12 +22,17 @@ export interface CutOff {
   reason: string;
 }
 
+interface Sources extends WatchSources {
+  config: BridgesConfig;
+  files: DockerFiles;
+}
+
 export class Bridges {
-  readonly #sources: WatchSources & { config: BridgesConfig };
+  readonly #sources: Sources;
   readonly #changes = new KeyedLock();
   #watch: BridgeWatch | undefined;
 
-  constructor(sources: WatchSources & { config: BridgesConfig }) {
+  constructor(sources: Sources) {
     this.#sources = sources;
   }
 
@@ -40,6 +49,13 @@ export class Bridges {
     return [...new Map(all.map((each) => [each.name, each])).values()];
   }
 
+  /** Whether a container has its rules on a bridge, or waits for them. */
+  covers(id: string): boolean {
+    return (
+      this.isOn && new DockerState().read()?.endpoints.some(({ containerId }) => containerId === id) === true
+    );
+  }
+
   view(): api.Bridges {
     const bridged = this.#sources.endpoints.list().filter(({ port }) => port !== undefined);
     return {
@@ -50,17 +66,24 @@ export class Bridges {
   }
 
   /**
-   * Turns the rules on or off. Durable and in effect when it resolves. Idempotent.
+   * Throws if the rules cannot be turned on or off.
    * @error BRIDGES_FIXED A command would turn the rules on Docker's bridges on or off, but the setting `bridges` says the
    * opposite. Change or remove the setting, and restart the agent.
    */
+  requirePossible(isOn: boolean): void {
+    const { config, files } = this.#sources;
+    if (config.bridges !== 'manual' && isChosen(config) !== isOn) {
+      const hint = 'change or remove that setting, and restart the agent';
+      throw new UserError('BRIDGES_FIXED', `the setting bridges is ${config.bridges}`, { hint });
+    }
+    if (isOn && !this.isOn) requireSupport(files);
+  }
+
+  /** Turns the rules on or off. Durable and in effect when it resolves. Idempotent. */
   turn(isOn: boolean): Promise<void> {
     const { config } = this.#sources;
     return this.#changes.run('', async () => {
-      if (config.bridges !== 'manual' && isChosen(config) !== isOn) {
-        const hint = 'change or remove that setting, and restart the agent';
-        throw new UserError('BRIDGES_FIXED', `the setting bridges is ${config.bridges}`, { hint });
-      }
+      this.requirePossible(isOn);
       const wasChosen = isChosen(config);
       await saveChoice(config, isOn);
       if (!isOn) return this.#stop();
@@ -89,6 +112,13 @@ export class Bridges {
     this.#watch.wake();
     const lines = this.cutOff.map(({ name, reason }) => `${name} is cut off: ${reason}`);
     if (lines.length > 0) return { state: 'failure', message: lines.join('; ') };
+    const { endpoints } = this.#sources;
+    const advice = endpoints
+      .containers()
+      .flatMap(({ id, name, labels }) =>
+        driverAdvice(labels, endpoints.ofContainer(id)).map((text) => `${name}: ${text}`),
+      );
+    if (advice.length > 0) return { state: 'warning', message: [...new Set(advice)].join('; ') };
     const count = this.view().containers;
     return {
       state: 'ok',
@@ -103,6 +133,7 @@ export class Bridges {
 
   async #start(): Promise<void> {
     if (this.#watch !== undefined) return;
+    requireOnHost();
     const watch = new BridgeWatch(this.#sources);
     await watch.start().catch((error: unknown) => watch.close().then(() => Promise.reject(error as Error)));
     this.#watch = watch;

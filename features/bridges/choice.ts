@@ -3,6 +3,7 @@
  * removed. An empty file in the state folder says that the rules are on, because the boot cannot open the agent's store.
  */
 import { existsSync, rmSync } from 'node:fs';
+import { release } from 'node:os';
 import { join } from 'node:path';
 import { syncFolder, writeDurably } from '../../base/core/index.ts';
 import { Netlink } from '../../base/kernel/index.ts';
@@ -10,6 +11,7 @@ import { ADMITTED, releasePort } from '../../network/datapath/index.ts';
 import { releaseDns } from './dns-filters.ts';
 import { Gate } from './gate.ts';
 import type { BridgesConfig } from './settings.ts';
+import { listPorts } from './without-agent.ts';
 
 export const CHOICE_FILE = 'bridges-on';
 
@@ -30,6 +32,10 @@ export async function saveChoice({ stateDir }: Config, isOn: boolean): Promise<v
 /** Writes the gate before dockerd starts its containers, if the rules are on. Returns whether it did. */
 export function gateAtBoot(config: Config): boolean {
   if (!isChosen(config) || Gate.exists) return false;
+  // After a release or a new installation, containers run without a gate, and only the agent can take them over without
+  // a gap. On an older kernel, a reload of nftables may just have removed the gate in front of them.
+  const outlastsFlush = release().localeCompare('5.12', 'en', { numeric: true }) >= 0;
+  if (outlastsFlush && listPorts().some(({ group }) => group !== ADMITTED)) return false;
   const gate = new Gate();
   gate.write();
   gate.close();

@@ -1,20 +1,35 @@
 /** Connects the rules on Docker's own bridges to the agent. */
-import { describeError, type Routes } from '../../base/core/index.ts';
-import { defineSubsystem, type Feature, storeSubsystem } from '../../base/feature/index.ts';
+import { describeError } from '../../base/core/index.ts';
+import {
+  auditLogSubsystem,
+  defineSubsystem,
+  type Feature,
+  storeSubsystem,
+} from '../../base/feature/index.ts';
+import { questionsSubsystem } from '../../cluster/feature.ts';
 import { dockerPluginSubsystem, dockerSubsystem } from '../../driver/feature.ts';
 import { type BridgePort, BridgePorts } from '../../network/datapath/index.ts';
 import { BRIDGED_PREFIX } from '../../network/endpoint/index.ts';
 import {
   datapathSubsystem,
   endpointsSubsystem,
+  extensionsSubsystem,
+  guestsSubsystem,
+  policyLabelsSubsystem,
+  policySubsystem,
   networksSubsystem,
   runtimeSubsystem,
   trafficSubsystem,
 } from '../../network/feature.ts';
 import { dockerDnsSubsystem } from '../names/feature.ts';
+import type { NetworkConfig } from '../../network/settings.ts';
+import { domainsSubsystem } from '../block/feature.ts';
 import { Bridges } from './bridges.ts';
 import { CHOICE_FILE, releaseBridges } from './choice.ts';
+import { previewContainers } from './preview.ts';
+import { bridgeRoutes } from './routes.ts';
 import { type BridgesConfig, bridgeSettings } from './settings.ts';
+import { unpinPorts } from './without-agent.ts';
 
 /** Deletes the records of the containers that have ended while no agent ran, before the endpoints are restored. */
 const recordsSubsystem = defineSubsystem({
@@ -39,6 +54,7 @@ export const bridgesSubsystem = defineSubsystem({
   needs: [
     bridgeSettings,
     recordsSubsystem,
+    extensionsSubsystem,
     networksSubsystem,
     datapathSubsystem,
     dockerSubsystem,
@@ -49,17 +65,35 @@ export const bridgesSubsystem = defineSubsystem({
   ],
   open: (inputs) => {
     const bridges = new Bridges({ ...inputs, log: inputs.log.child('driver') });
-    const routes: Routes = {
-      getBridges: () => bridges.view(),
-      setBridges: async (call) => {
-        const [{ on }, wasOn] = [call.body(), bridges.isOn];
-        await bridges.turn(on);
-        if (on !== wasOn) call.audit({ event: 'bridges.turn', on });
-        return bridges.view();
-      },
-    };
-    return { bridges, routes, status: { bridges: () => bridges.status() } };
+    inputs.extensions.isBridged.set((containerId) => bridges.covers(containerId));
+    return { bridges, status: { bridges: () => bridges.status() } };
   },
+});
+
+const routesSubsystem = defineSubsystem({
+  name: "routes of Docker's bridges",
+  needs: [
+    bridgesSubsystem,
+    auditLogSubsystem,
+    questionsSubsystem,
+    extensionsSubsystem,
+    datapathSubsystem,
+    dockerSubsystem,
+    runtimeSubsystem,
+    guestsSubsystem,
+    policyLabelsSubsystem,
+    policySubsystem,
+    domainsSubsystem,
+  ],
+  open: (inputs) => ({
+    routes: bridgeRoutes({
+      ...inputs,
+      node: inputs.config.nodeName,
+      containers: () => previewContainers(inputs),
+      domainLists: () => [...inputs.domains.lists().keys()],
+      auditRemote: (change) => inputs.auditLog.write({ origin: 'cluster' }, change),
+    }),
+  }),
 });
 
 /** Connects containers from the same point on as the driver. A failure does not keep the agent from starting. */
@@ -77,8 +111,11 @@ const startSubsystem = defineSubsystem({
   }),
 });
 
-export const bridgesFeature: Feature<BridgesConfig> = {
-  subsystems: [bridgesSubsystem, startSubsystem],
-  cleanUp: async () => (releaseBridges() ? ["programs and gate on Docker's bridges removed"] : []),
+export const bridgesFeature: Feature<BridgesConfig & NetworkConfig> = {
+  subsystems: [bridgesSubsystem, routesSubsystem, startSubsystem],
+  cleanUp: async ({ bpffs }) => {
+    unpinPorts(bpffs);
+    return releaseBridges() ? ["programs and gate on Docker's bridges removed"] : [];
+  },
   stateFiles: [CHOICE_FILE],
 };

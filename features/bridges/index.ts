@@ -8,3 +8,4 @@
  * Caution: dockerd does not wait for weir here. A container's command may run before it has an endpoint.
  */
 export { gateAtBoot } from './choice.ts';
+export { driverAdvice } from './driver-labels.ts';

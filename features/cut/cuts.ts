@@ -6,7 +6,7 @@ import { type api, type Call, describeError } from '../../base/core/index.ts';
 import type { Questions } from '../../cluster/index.ts';
 import type { PolicyLabels } from '../../network/endpoint/index.ts';
 import type { AuditedChange, PolicyRepository } from '../../network/index.ts';
-import { cutNames, type Ps } from '../ps/index.ts';
+import { BRIDGES_OFF, cutNames, type Ps } from '../ps/index.ts';
 import type { FormerNames } from './former-names.ts';
 import { cutRules, storeCuts } from './rules.ts';
 import { findTarget, targetNames, type TargetSources } from './targets.ts';
@@ -125,11 +125,11 @@ export class Cuts {
 }
 
 /** Returns why a container is not known to be cut off, or nothing if it is. */
-function leaks({ name, node, ingress, egress, bypasses }: api.ListedContainer): string[] {
+function leaks({ name, node, ingress, egress, bypasses, advice }: api.ListedContainer): string[] {
   if ([ingress, egress].every(({ state }) => state === 'cut' || state === 'none')) return [];
   const reasons = bypasses.map(({ message }) => message).join(', ') || 'the rule is not in force there';
   return [
-    `${name} on ${node} ${egress.state === 'unknown' ? 'may have' : 'has'} a way around its cut (${reasons}): remove that, or stop the container`,
+    `${name} on ${node} ${egress.state === 'unknown' ? 'may have' : 'has'} a way around its cut (${reasons}): ${advice?.includes(BRIDGES_OFF) ? 'run `weir bridges on`' : 'remove that'}, or stop the container`,
   ];
 }
 

@@ -1,5 +1,6 @@
 /** Finds the names of the containers that `weir cut` was given, and refuses those on which a rule would have no effect. */
 import { type api, UserError } from '../../base/core/index.ts';
+import { BRIDGES_OFF } from '../ps/index.ts';
 
 export interface Target {
   /** Empty if it is not known. */
@@ -51,18 +52,20 @@ export async function targetNames(sources: TargetSources, given: readonly string
 }
 
 /** A container that keeps restarting has no interface between its starts, and so an unknown state. */
-function mayBeOnWeir({ isOnWeir, egress }: api.ListedContainer): boolean {
-  return isOnWeir || egress.state === 'unknown';
+function mayBeOnWeir({ isOnWeir, egress, cutOff }: api.ListedContainer): boolean {
+  return isOnWeir || cutOff !== undefined || egress.state === 'unknown';
 }
 
 /**
  * @error CUT_REFUSED `weir cut` has got a container without an interface of its own on a weir network, so no rule can
- * apply to it. Nothing was changed. If it uses the network of another container, cut that one. Otherwise stop it.
+ * apply to it. Nothing was changed. If it uses the network of another container, cut that one. If it is on a
+ * bridge, run `weir bridges on` first. Otherwise stop it.
  */
-function refusal({ name, networkOf }: api.ListedContainer): UserError {
+function refusal({ name, networkOf, advice }: api.ListedContainer): UserError {
+  const first = advice?.includes(BRIDGES_OFF) ? 'first run `weir bridges on`, or ' : '';
   const [reason, hint] =
     networkOf === undefined
-      ? ['is on no weir network', `use \`docker pause ${name}\` or \`docker stop ${name}\``]
+      ? ['is on no weir network', `${first}use \`docker pause ${name}\` or \`docker stop ${name}\``]
       : [`uses the network of ${networkOf}`, `\`weir cut ${networkOf}\` cuts off both`];
   return new UserError('CUT_REFUSED', `nothing was cut: ${name} ${reason}`, { hint });
 }

@@ -5,6 +5,7 @@ import { type FakeAgent, withCommands } from '../../base/command/fake-agent.test
 import { addProtect, addReview } from './cli.ts';
 
 const { fakeAgent, runWeir } = withCommands(addProtect, addReview);
+const NO_BRIDGES = { 'GET /v1/bridges/preview?allHosts=true': [] };
 const RULE = { subject: 'shop/web', direction: 'egress', action: 'allow', entry: 'db@shop:5432/tcp' };
 const CHANGE = {
   revision: 2,
@@ -30,7 +31,7 @@ test('--enforce shows the rules and the time, and applies just these after a yes
 });
 
 test('no verdict changes without a yes, or after a mistake in the command', async () => {
-  await using agent = await fakeAgent({ 'POST /v1/protection': CHANGE });
+  await using agent = await fakeAgent({ 'POST /v1/protection': CHANGE, ...NO_BRIDGES });
   for (const flags of ['--enforce', '--off', '--for 1h', '--remove a']) {
     assert.equal((await agent.weir(`protect shop ${flags}`)).code, 2);
     assert.equal((await inTerminal(agent, `protect shop ${flags}`, '\n')).code, 1);
@@ -64,4 +65,35 @@ test('weir review asks for each entry in a terminal, and otherwise only lists th
     { action: 'allow', seconds: 3_600, ids: ['c'] },
     { action: 'deny', ids: ['d'] },
   ]);
+});
+
+test('learning turns on the bridges of all hosts if a name is on one, and asks if rules begin to apply', async () => {
+  const host = { state: 'off', containers: [], domainLists: [] };
+  const web = { name: 'shop-web-1', project: 'shop', service: 'web', rules: ['label weir.egress=none'] };
+  await using agent = await fakeAgent({
+    'GET /v1/bridges/preview?allHosts=true': [
+      { ...host, node: 'a' },
+      { ...host, node: 'b', containers: [web] },
+      { ...host, node: 'c', state: 'unknown', obstacle: 'it has an older version of weir' },
+      {
+        ...host,
+        node: 'd',
+        obstacle: 'the setting bridges is off',
+        containers: [{ ...web, project: 'blog' }],
+      },
+    ],
+    'PUT /v1/bridges': { on: true, containers: 1, cutOff: [] },
+    'POST /v1/protection': CHANGE,
+  });
+  const turned = () => agent.requests.flatMap(({ body }) => (Object(body) as { node?: string }).node ?? []);
+  const codes = { other: 0, '--all --enforce --yes': 0, shop: 2, 'blog --yes': 1 };
+  for (const [words, code] of Object.entries(codes))
+    assert.equal((await agent.weir(`protect ${words}`)).code, code, words);
+  await agent.weir('protect --all --dry-run --yes');
+  assert.deepEqual(turned(), []);
+  assert.match(
+    (await inTerminal(agent, 'protect shop/web', 'y\n')).err,
+    /bridges of c: it has an older version/,
+  );
+  assert.deepEqual(turned().toSorted(), ['a', 'b']);
 });

@@ -1,8 +1,8 @@
-/** Finds the containers for which the rules of `weir protect` do not hold, such as one that a redeploy has put on a bridge. */
+/** Finds the containers for which the rules of `weir protect` do not hold, such as one that a redeploy has put on the host's network. */
 import { type api, UserError } from '../../base/core/index.ts';
 import { NAME_LABEL } from '../../base/identity/index.ts';
 import { PROJECT_LABEL, type Rule, SERVICE_LABELS } from '../../policy/index.ts';
-import { cutNames } from '../ps/index.ts';
+import { BRIDGES_OFF, cutNames } from '../ps/index.ts';
 import {
   DIRECTIONS,
   findScope,
@@ -36,6 +36,11 @@ function shortList(texts: readonly string[]): string {
   );
 }
 
+function remedy(containers: readonly api.ListedContainer[]): string {
+  const isOff = containers.some(({ advice }) => advice?.includes(BRIDGES_OFF));
+  return `see \`weir ps\`${isOff ? ', and for a bridge run `weir bridges on`' : ''}`;
+}
+
 /** Returns the note of a command on those of its containers that have a way around rules. */
 export function gapNotes(containers: readonly api.ListedContainer[], named: readonly Selector[]): string[] {
   const gaps = containers
@@ -45,11 +50,7 @@ export function gapNotes(containers: readonly api.ListedContainer[], named: read
         named.some((outer) => includes(outer, listedSelector(each))),
     )
     .map(({ name, bypasses }) => withReasons(name, bypasses));
-  return gaps.length === 0
-    ? []
-    : [
-        `rules do not hold for ${shortList(gaps)}; see \`weir ps\`, and move a bridge to weir with \`weir adopt\``,
-      ];
+  return gaps.length === 0 ? [] : [`rules do not hold for ${shortList(gaps)}; ${remedy(containers)}`];
 }
 
 /** Returns the warning of `weir status` about enforced containers that are open. */
@@ -70,7 +71,7 @@ export function gapWarning(
     return reasons.length === 0 ? [] : withReasons(selectorName(selector), reasons);
   });
   if (gaps.length === 0) return undefined;
-  return `enforced, but open: ${shortList(gaps)}; move a bridge to weir with \`weir adopt\`, or accept it with \`weir protect --off NAME\``;
+  return `enforced, but open: ${shortList(gaps)}; ${remedy(containers)}, or accept it with \`weir protect --off NAME\``;
 }
 
 /**

@@ -127,8 +127,8 @@ function endedContainer({ subject, selector, networks }: Named): Known {
 
 /**
  * Returns what a name stands for. A project comes before a container of the same name, which usually is a part of it.
- * @error PROTECT_NOT_FOUND `weir protect` has got a name that is no Compose project, `PROJECT/SERVICE` or container on a
- * weir network, or an entry that is not among its rules. `weir ps` lists the containers, and `weir protect` the rules.
+ * @error PROTECT_NOT_FOUND `weir protect` has got a name that is no Compose project, `PROJECT/SERVICE` or container for which
+ * rules hold, or an entry that is not among its rules. `weir ps` lists the containers, and `weir protect` the rules.
  */
 export function findSelectors(
   name: string,
@@ -142,9 +142,9 @@ export function findSelectors(
   if (found.length > 0) return found.map(({ selector }) => selector);
   throw new UserError(
     'PROTECT_NOT_FOUND',
-    `no project or container ${JSON.stringify(name)} runs on a weir network`,
+    `no project or container ${JSON.stringify(name)} runs where rules hold`,
     {
-      hint: '`weir ps` lists the containers, and `weir adopt` moves a project to weir',
+      hint: '`weir ps` lists the containers, and one on a bridge must first learn with `weir protect NAME`, which runs `weir bridges on`',
     },
   );
 }

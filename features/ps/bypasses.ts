@@ -1,5 +1,6 @@
 /** Finds the reasons why rules would not hold for a container, whether or not it has any. */
 import { type api, HOST_CAPABILITIES } from '../../base/core/index.ts';
+import type { BridgePort } from '../../network/datapath/index.ts';
 import type { PolicyMode } from '../../policy/index.ts';
 import type { Workload } from './workloads.ts';
 
@@ -7,7 +8,12 @@ export interface HostFacts {
   mode: PolicyMode;
   /** Whether the whole host is in audit mode. */
   isAudited: boolean;
+  /** Whether rules hold on a network: one of weir, or a bridge while that is turned on. */
   isWeirNetwork: (id: string) => boolean;
+  areBridgesOn: boolean;
+  /** The reasons why the gate holds containers back, by their IDs. */
+  cutOff: ReadonlyMap<string | undefined, string>;
+  hasPrograms: (port: BridgePort) => boolean;
   /** Whether the container with this address has an interface of another driver. */
   isMixed: (address: string) => boolean;
   /** Whether a mount of this path gives control of the host. */
@@ -37,23 +43,30 @@ function when(applies: boolean, kind: api.Bypass['kind'], message: string): api.
   return applies ? [{ kind, message }] : [];
 }
 
-function ofNetworks({ owner, networks, endpoints }: Workload, host: HostFacts): api.Bypass[] {
+function ofNetworks(
+  { id: containerId, owner, networks, endpoints }: Workload,
+  host: HostFacts,
+): api.Bypass[] {
   if (owner !== undefined) return [{ kind: 'guest', message: `network of ${owner}` }];
   const connected = networks.filter(({ name }) => name !== 'none');
-  const others = connected.filter(({ id }) => !host.isWeirNetwork(id)).map(({ name }) => name);
+  const others = connected
+    .filter(({ id, isBridge }) => !host.isWeirNetwork(id) && !(isBridge && host.areBridgesOn))
+    .map(({ name }) => name);
   if (others.includes('host')) return [{ kind: 'host-network', message: 'host network' }];
   if (others.length > 0) {
     const message = `${endpoints.length > 0 ? 'also on' : 'not on weir:'} ${others.join(', ')}`;
     return [{ kind: 'other-network', message }];
   }
-  const ready = endpoints.filter(({ state }) => state === 'ready');
+  const ready = endpoints.filter(({ state, port }) => state === 'ready' && (!port || host.hasPrograms(port)));
+  const isHeldBack =
+    host.cutOff.has(containerId) && endpoints.length === 0 && connected.every(({ isBridge }) => isBridge);
   return [
     ...when(
       endpoints.some(({ ipv4, ipv6 }) => host.isMixed(ipv4 || ipv6)),
       'other-network',
       'also outside weir',
     ),
-    ...when(ready.length < connected.length, 'unknown', 'not ready'),
+    ...when(ready.length < connected.length && !isHeldBack, 'unknown', 'not ready'),
   ];
 }
 

@@ -16,6 +16,7 @@ interface Options extends OutputOptions {
   wide?: boolean;
 }
 
+const MAX_NAMED = 3;
 const HEADERS = ['CONTAINER', 'INGRESS', 'EGRESS', 'DENIED', 'PORTS', 'NOTE'];
 /** The width of all cells of a line: 100 columns without the gaps. */
 const ROOM = 100 - 3 * (HEADERS.length - 1);
@@ -32,7 +33,7 @@ export function addPs(program: Command, context: Context): void {
     });
 }
 
-/** Returns a table for each host, and then the cuts that have no container. */
+/** Returns a table for each host, and then the advice and the cuts that have no container. */
 export function listText({ containers, cuts, unavailable }: api.ContainerList, isWide: boolean): string {
   const nodes = [...new Set([...containers, ...unavailable].map(({ node }) => node))];
   const tables = nodes.flatMap((node) => {
@@ -43,14 +44,28 @@ export function listText({ containers, cuts, unavailable }: api.ContainerList, i
     );
   });
   const absent = cuts.filter((name) => !containers.some((each) => each.name === name));
-  const lines = absent.map((name) => `Cut, but not seen running: ${printable(name)}\n`).join('');
+  const lines =
+    adviceText(containers) + absent.map((name) => `Cut, but not seen running: ${printable(name)}\n`).join('');
   return [tables.join('\n') || table(HEADERS, []), ...(lines === '' ? [] : [lines])].join('\n');
+}
+
+/** Prints each text once, after its containers. A column would shorten it. */
+function adviceText(containers: readonly api.ListedContainer[]): string {
+  const names = new Map<string, string[]>();
+  for (const { name, cutOff, advice = [] } of containers)
+    for (const text of [...(cutOff === undefined ? [] : [`cut off: ${cutOff}`]), ...advice])
+      names.set(text, [...(names.get(text) ?? []), name]);
+  const short = (all: string[]): string =>
+    all.slice(0, MAX_NAMED).join(', ') +
+    (all.length > MAX_NAMED ? ` and ${all.length - MAX_NAMED} more` : '');
+  return [...names].map(([text, all]) => `${printable(`${short(all)}: ${text}`)}\n`).join('');
 }
 
 function cells(container: api.ListedContainer, cuts: readonly string[], isWide: boolean): string[][] {
   const { name, ingress, egress, bypasses } = container;
   const count = isWide ? String : shortCount;
   const notes = [
+    ...(container.cutOff === undefined ? [] : ['cut off']),
     ...(cuts.includes(name) && (ingress.state !== 'cut' || egress.state !== 'cut') ? ['cut incomplete'] : []),
     ...bypasses.map(({ message }) => message),
     ...(ingress.allowsAll || egress.allowsAll ? ['rules allow all'] : []),

@@ -1,6 +1,7 @@
 /** Decides on the state of each direction of a container, from its entries in the policy map and its ways around them. */
 import type { api } from '../../base/core/index.ts';
 import type { Direction } from '../../policy/index.ts';
+import { findAdvice } from './advice.ts';
 import { findBypasses, type HostFacts } from './bypasses.ts';
 import { listPorts, type PortFacts } from './ports.ts';
 import type { Workload } from './workloads.ts';
@@ -20,10 +21,12 @@ type State = Omit<api.ContainerDirection, 'denials'>;
 export function describeContainer(workload: Workload, facts: Facts): api.ListedContainer {
   const { id, name, labels, networks, endpoints, owner } = workload;
   const bypasses = findBypasses(workload, facts);
+  const [cutOff, advice] = [facts.cutOff.get(id), findAdvice(workload, facts)];
   const describe = (direction: Direction): api.ContainerDirection => ({
     ...weakened(stateByRules(workload, direction, facts), direction, bypasses),
     denials: 0,
   });
+  const isUnreachable = endpoints.length === 0 && describe('ingress').state === 'cut';
   return {
     id,
     name,
@@ -33,16 +36,19 @@ export function describeContainer(workload: Workload, facts: Facts): api.ListedC
     networks: networks.map((network) => network.name),
     isOnWeir: endpoints.length > 0,
     ...(owner !== undefined && { networkOf: owner }),
+    ...(cutOff !== undefined && { cutOff }),
+    ...(advice.length > 0 && { advice }),
     bypasses,
     ingress: describe('ingress'),
     egress: describe('egress'),
-    ports: listPorts(workload, facts),
+    ports: listPorts(workload, facts).map((port) => (isUnreachable ? { ...port, openTo: [] } : port)),
   };
 }
 
 /** Returns the state that the rules give. Of several interfaces, the most open one counts. */
-function stateByRules({ name, endpoints, owner }: Workload, direction: Direction, facts: Facts): State {
+function stateByRules({ id, name, endpoints, owner }: Workload, direction: Direction, facts: Facts): State {
   const { verdicts } = facts;
+  if (endpoints.length === 0 && facts.cutOff.has(id)) return { state: 'cut' };
   if (endpoints.length === 0) return { state: owner === undefined ? 'none' : 'shared' };
   const subjects = endpoints.map(({ identity, labels }) => ({ id: identity, labels }));
   if (subjects.every((each) => verdicts.deniesAll(each, direction)))

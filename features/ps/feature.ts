@@ -4,6 +4,7 @@ import { apiSocket, defineSubsystem, type Feature } from '../../base/feature/ind
 import { questionsSubsystem } from '../../cluster/feature.ts';
 import { dockerSubsystem } from '../../driver/feature.ts';
 import { dockerSettings } from '../../driver/settings.ts';
+import { BridgePorts } from '../../network/datapath/index.ts';
 import {
   datapathSubsystem,
   endpointsSubsystem,
@@ -12,6 +13,7 @@ import {
   servicesSubsystem,
 } from '../../network/feature.ts';
 import { historySubsystem } from '../../observe/feature.ts';
+import { bridgesSubsystem } from '../bridges/feature.ts';
 import { hostFirewallSubsystem } from '../firewall/feature.ts';
 import { describePort } from '../firewall/index.ts';
 import { cutNames } from './cut-names.ts';
@@ -36,17 +38,22 @@ export const psSubsystem = defineSubsystem({
     endpointsSubsystem,
     historySubsystem,
     hostFirewallSubsystem,
+    bridgesSubsystem,
   ],
   open: (inputs) => {
     const { config, datapath, networks, endpoints, services, policy, hostFirewall } = inputs;
     const isLearning = new ExtensionSlot<IsLearning>('isLearning');
+    const ports = new BridgePorts(datapath);
     const readFacts = (): Facts => {
       const sockets = [config.dockerSocket, apiSocket(config)].map(resolvePath);
       return {
         node: config.nodeName,
         mode: datapath.enforcement.context.mode,
         isAudited: datapath.audit,
-        isWeirNetwork: (id) => networks.find(id) !== undefined,
+        isWeirNetwork: (id) => networks.findAny(id) !== undefined,
+        areBridgesOn: inputs.bridges.isOn,
+        cutOff: new Map(inputs.bridges.cutOff.map(({ containerId, reason }) => [containerId, reason])),
+        hasPrograms: (port) => ports.isAdmitted(port) && !ports.lacksPrograms(port),
         isMixed: (address) => endpoints.isMixed(address),
         isSensitive: remembering((path: string) =>
           isSensitivePath(RUNTIME_PATH.test(path) ? resolvePath(path) : path, sockets),

@@ -1,5 +1,14 @@
 /** Lists a container's published ports, with the clients that pass both the host's firewall and the container's rules. */
-import { type api, cidrContains, ipFamily, parseCidr, SCTP, TCP, UDP } from '../../base/core/index.ts';
+import {
+  type api,
+  cidrContains,
+  Groups,
+  ipFamily,
+  parseCidr,
+  SCTP,
+  TCP,
+  UDP,
+} from '../../base/core/index.ts';
 import type { EndpointView } from '../../network/endpoint/index.ts';
 import type { ServiceRegistry } from '../../network/service/index.ts';
 import type { Openness } from '../../policy/index.ts';
@@ -17,7 +26,7 @@ export interface PortFacts {
 }
 
 type Binding = Workload['ports'][number] & {
-  /** Missing for a port that Docker publishes, to which the container's rules do not apply. */
+  /** Missing for a port of Docker to which the container's rules do not apply. */
   endpoint?: EndpointView;
   /** Set for the container's own address and for a floating one, on which this host's firewall may not decide. */
   skipsFirewall?: boolean;
@@ -28,15 +37,48 @@ const EVERYONE: Openness = { openTo: ['all'], except: [] };
 /** The clients on the host itself, which its firewall does not keep from a published port. */
 const LOCAL = ['host', 'containers'];
 
-export function listPorts({ endpoints, ports }: Workload, facts: PortFacts): api.ContainerPort[] {
+export function listPorts(workload: Workload, facts: PortFacts): api.ContainerPort[] {
+  return listBindings(workload, facts).map((binding) => {
+    const view = withClients(binding, facts);
+    // The host still reaches the port at its other addresses than loopback.
+    return {
+      ...view,
+      openTo: view.openTo.filter((client) => client === 'host' || !isHidden(client, binding, facts)),
+    };
+  });
+}
+
+/** Returns the ports on a bridge whose rules admit clients that arrive there as the world, which they deny. */
+export function portsWithHiddenClients(
+  workload: Workload,
+  facts: PortFacts,
+): { port: number; clients: string[] }[] {
+  const byPort = new Groups<number, string>();
+  for (const binding of listBindings(workload, facts))
+    for (const client of withClients(binding, facts).openTo)
+      if (isHidden(client, binding, facts)) byPort.add(binding.hostPort, client);
+  return byPort.keys().map((port) => ({ port, clients: [...new Set(byPort.get(port))] }));
+}
+
+/** Whether Docker replaces the address of a client, so that the rules deny it. */
+function isHidden(client: string, binding: Binding, facts: PortFacts): boolean {
+  const { address, endpoint } = binding;
+  if (endpoint?.port === undefined || isLoopback(address) || [endpoint.ipv4, endpoint.ipv6].includes(address))
+    return false;
+  const isReplaced = LOCAL.includes(client) || (client.includes(':') && !endpoint.ipv6);
+  return isReplaced && !withClients({ ...binding, skipsFirewall: true }, facts).openTo.includes('all');
+}
+
+function listBindings({ endpoints, ports, networks }: Workload, facts: PortFacts): Binding[] {
+  // Docker publishes through one of the container's networks, so the rules count only if they hold on all of them.
+  const bridged = endpoints.length < networks.length ? undefined : endpoints.find(({ port }) => port);
+  const ofDocker = ports.map((each) => ({ ...each, ...(bridged && { endpoint: bridged }) }));
   // Docker may list the ports of weir too, which then replace them.
-  const all: Binding[] = [...ports, ...endpoints.flatMap((endpoint) => bindingsOf(endpoint, facts))];
+  const all: Binding[] = [...ofDocker, ...endpoints.flatMap((endpoint) => bindingsOf(endpoint, facts))];
   const distinct = new Map(
     all.map((each) => [`${each.address} ${each.hostPort} ${each.protocol.toLowerCase()}`, each]),
   );
-  return [...distinct.values()]
-    .map((each) => withClients(each, facts))
-    .toSorted((a, b) => a.hostPort - b.hostPort);
+  return [...distinct.values()].toSorted((a, b) => a.hostPort - b.hostPort);
 }
 
 function bindingsOf(endpoint: EndpointView, { services }: PortFacts): Binding[] {

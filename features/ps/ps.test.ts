@@ -96,6 +96,9 @@ function list({
       mode: 'default',
       isAudited: false,
       isWeirNetwork: (id) => id === SHOP.id,
+      areBridgesOn: false,
+      cutOff: new Map(),
+      hasPrograms: () => true,
       isMixed: () => false,
       isSensitive: isSensitivePath,
       verdicts: verdictsFor(labels, given.rule),
@@ -109,6 +112,31 @@ function list({
   }).list();
 }
 
+const ON_BRIDGE = {
+  container: { networks: [{ ...BRIDGE, isBridge: true }], ports: [{ ...PORT, address: '::' }] },
+  endpoint: { port: { name: 'veth1234567', ifindex: 9, gatewayMac: '', mtu: 1500 }, ports: [] },
+  facts: { areBridgesOn: true },
+} satisfies Case;
+const WITH_MACVLAN = { networks: [...ON_BRIDGE.container.networks, { id: 'n3', name: 'lan' }] };
+const CUT_OFF: Case = {
+  ...ON_BRIDGE,
+  sources: OUTSIDE,
+  facts: { areBridgesOn: true, cutOff: new Map([['c1', 'a typo']]) },
+};
+
+test('a public port on a bridge names the remedy for the clients that Docker hides', async () => {
+  const found = await list({ ...ON_BRIDGE, labels: ['ingress=host:80, [2001:db8::]/32:80'] });
+  assert.deepEqual(found.containers[0]!.ports[0]!.openTo, ['host']);
+  assert.match(
+    listText(found, false),
+    /^web: at port 8080, .*2001:db8::\/32, host.*127.0.0.1, or run `weir adopt`$/m,
+  );
+  assert.equal(
+    (await list({ ...ON_BRIDGE, labels: ['ingress=host:80, world:80'] })).containers[0]!.advice,
+    undefined,
+  );
+});
+
 const STATES: [condition: string, given: Case, expected: string][] = [
   ['with rules', {}, 'restricted restricted'],
   ['without rules', { labels: [] }, 'open open'],
@@ -118,6 +146,15 @@ const STATES: [condition: string, given: Case, expected: string][] = [
     'learning restricted',
   ],
   ['also on a bridge', { container: { networks: [SHOP, BRIDGE] } }, 'open open other-network'],
+  ['on a bridge with rules', ON_BRIDGE, 'restricted restricted'],
+  ['on a bridge and a macvlan', { ...ON_BRIDGE, container: WITH_MACVLAN }, 'open open other-network'],
+  [
+    'whose port has no programs',
+    { ...ON_BRIDGE, facts: { areBridgesOn: true, hasPrograms: () => false } },
+    'unknown unknown unknown',
+  ],
+  ['behind the gate', CUT_OFF, 'cut cut'],
+  ['behind the gate and on a macvlan', { ...CUT_OFF, container: WITH_MACVLAN }, 'open open other-network'],
   ['with a foreign interface', { facts: { isMixed: () => true } }, 'open open other-network'],
   ['only on a bridge', { container: { networks: [BRIDGE] }, sources: OUTSIDE }, 'open open other-network'],
   [

@@ -10,7 +10,7 @@ const GUEST_MODE = 'container:';
 
 /** A running container. A "guest" is one that uses the network namespace of another one, its "owner". */
 export interface Workload extends ConnectedContainer {
-  /** Its interfaces on weir networks. */
+  /** Its interfaces to which rules apply. */
   endpoints: readonly EndpointView[];
   /** Undefined if they are not known. */
   privileges: Privileges | undefined;

@@ -189,6 +189,7 @@ const jobTableSubsystem = defineSubsystem({
     const starts = new Starts();
     const jobTable = new JobTable(store);
     extensions.addressLabels.push((_labels, addresses) => jobTable.labelsFor(addresses));
+    extensions.labelChecks.push((labels) => void parseLocalhostPorts(labels[LOCALHOST_KEY] ?? ''));
     extensions.memberships.push((next) => ({
       join: async (member) => {
         // The result is not needed: an invalid label throws, which keeps the container from starting.

@@ -22,7 +22,7 @@ import { commandFailed, type CommandRunner, runCommand } from './command.ts';
 import { BUILT_IN_RECIPES } from './recipe.ts';
 import { Renewals } from './renewals.ts';
 import { authorityRoutes, secretRoutes } from './routes.ts';
-import { withSecretLabel } from './secret-label.ts';
+import { requireSecrets, withSecretLabel } from './secret-label.ts';
 import { Secrets } from './secrets.ts';
 import { authoritySettings } from './settings.ts';
 import { secretMetrics, secretsStatus } from './status.ts';
@@ -94,6 +94,7 @@ export const secretsSubsystem = defineSubsystem({
     secrets.onChanged.add(() => datapath.enforcement.redeclare());
     extensions.secretNames.set((name) => secrets.get({ name })?.names);
     // Check that label whenever a container joins a network.
+    extensions.labelChecks.push((labels) => requireSecrets({ labels }, { secrets, policyLabels }));
     extensions.memberships.push((next) => withSecretLabel({ secrets, policyLabels }, next));
     /** Called after a change. A listener's promise resolves when its proxy has loaded the secrets. */
     const onSettle = new Listeners<[], Promise<void>>();

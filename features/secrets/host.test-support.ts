@@ -60,7 +60,7 @@ export async function openHost(context: TestContext) {
       enforcement: { context: { mode: 'default', groupOf: () => 1 } },
     },
     policy: { select: () => state.rules },
-    networks: { find: (id) => (id === 'ours' ? {} : undefined) },
+    networks: { findAny: (id) => (id === 'ours' ? {} : undefined) },
     policyLabels: { checkInspection },
     endpoints: { containers },
     files: {

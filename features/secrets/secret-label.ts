@@ -23,7 +23,7 @@ export function withSecretLabel(options: SecretLabelOptions, next: Membership): 
   const running = new Set<string>();
   return {
     join: async (member) => {
-      if (!options.policyLabels.isRestoring && !running.has(member.key)) check(member, options);
+      if (!options.policyLabels.isRestoring && !running.has(member.key)) requireSecrets(member, options);
       await next.join(member);
       running.add(member.key);
     },
@@ -34,7 +34,11 @@ export function withSecretLabel(options: SecretLabelOptions, next: Membership): 
   };
 }
 
-function check({ labels }: Member, { secrets, policyLabels }: SecretLabelOptions): void {
+/** Throws if a container with these labels cannot get its secrets. */
+export function requireSecrets(
+  { labels }: Pick<Member, 'labels'>,
+  { secrets, policyLabels }: SecretLabelOptions,
+): void {
   checkSecretsLabel(labels);
   const names = labelledSecrets(labels);
   if (names.length === 0) return;

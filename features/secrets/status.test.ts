@@ -34,7 +34,7 @@ test('the status warns about expired certificates, names of other owners, and ne
   const warnings = [
     'the certificate of secret site has expired',
     'secret wide is for *.github.io, which matches the sites of other owners: set it with another --for',
-    'outside: weir.secrets has no effect on networks of other drivers',
+    'outside: weir.secrets has no effect on networks of other drivers (for a bridge, run `weir bridges on`)',
   ];
   assert.deepEqual(secretsStatus(parts), { state: 'warning', message: warnings.join('; ') });
 });

@@ -150,5 +150,7 @@ function foreignNetworks({ files, networks }: Sources): string[] {
   );
   return names.length === 0
     ? []
-    : [`${names.join(', ')}: ${SECRETS_KEY} has no effect on networks of other drivers`];
+    : [
+        `${names.join(', ')}: ${SECRETS_KEY} has no effect on networks of other drivers (for a bridge, run \`weir bridges on\`)`,
+      ];
 }

@@ -50,6 +50,8 @@ import type { Networks } from './networks.ts';
 
 const MAX_SHOWN = 3;
 
+type RuleSources = Pick<Member, 'labels' | 'imageRules' | 'networkId'>;
+
 export interface PolicyLabelsSettings {
   policyLabels: PolicyLabelsMode;
   cloudMetadata: 'allow' | 'deny';
@@ -212,11 +214,7 @@ export class PolicyLabels {
           await this.#presets?.refresh();
         if (this.#mode !== 'off') this.#check(member);
         const rules = this.#rulesOfMember(member);
-        if (!this.#restored.has(member.key)) {
-          checkOtherKeys(member.labels);
-          this.checkInspection(member.labels, rules);
-          this.#proxy.require(rules);
-        }
+        if (!this.#restored.has(member.key)) this.#checkNew(member.labels, rules);
         await this.use(rules);
         this.#warnAboutUnknown(member);
         await next.join(member);
@@ -229,6 +227,19 @@ export class PolicyLabels {
         return next.leave(key);
       },
     };
+  }
+
+  /** Rejects as the join of such a container would, but records nothing. */
+  async checkAhead(member: RuleSources): Promise<void> {
+    if (presetsIn(member.labels[POLICY_KEYS.egress] ?? '').length > 0) await this.#presets?.refresh();
+    if (this.#mode !== 'off') checkPolicyLabels(member.labels, this.#presets?.current);
+    this.#checkNew(member.labels, this.#rulesOfMember(member));
+  }
+
+  #checkNew(labels: Member['labels'], rules: readonly Rule[]): void {
+    checkOtherKeys(labels);
+    this.checkInspection(labels, rules);
+    this.#proxy.require(rules);
   }
 
   #check({ key, labels, containerName: container }: Member): void {
@@ -261,7 +272,7 @@ export class PolicyLabels {
     this.#mistakes.set(key, containerName, [readPolicyTexts(labels), imageRules, ofNetwork]);
   }
 
-  #rulesOfMember({ labels, imageRules = {}, networkId }: Member): Rule[] {
+  #rulesOfMember({ labels, imageRules = {}, networkId }: RuleSources): Rule[] {
     const own = Object.values(POLICY_KEYS).flatMap((key) => {
       const value = labels[key];
       return value === undefined ? [] : formatLabel({ source: 'container', key, value });

@@ -49,7 +49,9 @@ export function unenforcedRules(
     const reason = owners.has(inode)
       ? faultOfGuest(container, owners.get(inode), sources)
       : faultOutside(container, inode);
-    return reason === undefined ? [] : unenforcedLine(runtime, container.name, reason);
+    const more =
+      runtime === 'Docker' && reason === NO_WEIR_NETWORK ? ', or for a bridge run `weir bridges on`' : '';
+    return reason === undefined ? [] : unenforcedLine(runtime, container.name, reason + more);
   });
 }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { peer } from '../support/peers.ts';
 import { addressesOf, composeAt, containersOf, driversOf, serves, settingsOf, Stack } from './adopt-lab.ts';
-import { statusOf } from './api.ts';
+import { callApi, statusOf } from './api.ts';
 import { addressOf, CURL_RETRY, IMAGE, remove, start } from './containers.ts';
 import { isDenied } from './denials.ts';
 import { type LabHost, USER_CHAIN, WEIR } from './host.ts';
@@ -61,6 +61,7 @@ const { test } = scene('dual stack', async (host) => {
   await start(host, 'fleeting', { network: 'proxy', flags: ['--rm'] });
   await stack.compose('up', '-d');
   await stack.compose('stop', 'cron');
+  await callApi(host, '/v1/bridges', { on: true }, 'PUT');
   addresses = await addressesOf(host);
   before = { containers: await containersOf(host), settings: await settingsOf(host) };
   await host.runIn(idOf('web'), 'sh', '-c', 'echo volume >/data/file; echo own >/file');

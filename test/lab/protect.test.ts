@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after } from 'node:test';
 import { eventually } from '../../base/core/wait.test-support.ts';
-import { statusOf } from './api.ts';
+import { callApi, statusOf } from './api.ts';
 import { remove, start } from './containers.ts';
 import { isDenied, isDropped, isNameRefused } from './denials.ts';
 import { DRIVERS } from './driver.ts';
@@ -123,9 +123,13 @@ test('a redeployed service keeps its rules, and a new one is denied and reported
 });
 
 test('status warns when a service of an enforced project is on a bridge, and --off opens the project', async (host) => {
+  await callApi(host, '/v1/bridges', { on: false }, 'PUT');
   await host.docker('network', 'connect', 'bridge', DB);
   await eventually(async () =>
-    assert.match((await statusOf(host)).components['protect']!.message, /enforced, but open: shop\/db/),
+    assert.match(
+      (await statusOf(host)).components['protect']!.message,
+      /enforced, but open: shop\/db.*weir bridges on/,
+    ),
   );
   await protect(host, { action: 'off', all: true });
   await fetches(host, WEB, 'db:81', 'ads.example');

@@ -7,6 +7,7 @@ import { openServer } from '../../base/kernel/index.ts';
 import { callApi, statusOf } from './api.ts';
 import { addressOf, IMAGE, reaches, remove, start } from './containers.ts';
 import { isDenied, isDropped, isNameRefused } from './denials.ts';
+import { PLUGIN_FOLDER } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { createOnAll } from './network-tests.ts';
 import { until } from './run.ts';
@@ -57,6 +58,15 @@ test('a container is not restricted while it is also on a bridge', async (host) 
   assert.deepEqual([egress.state, bypasses], ['open', [{ kind: 'other-network', message: 'also on plain' }]]);
   await host.docker('network', 'disconnect', 'plain', 'web');
   await eventually(async () => assert.equal((await listed(host, 'web')).egress.state, 'restricted'));
+});
+
+test('protect on another host turns on the rules for a container on a bridge', async (host) => {
+  assert.match(await host.weir('ps'), /^old: .*weir bridges on/m);
+  if (PLUGIN_FOLDER !== '') return assert.rejects(other.weir('protect', 'old'), /not the managed plugin/);
+  await other.weir('protect', 'old');
+  await eventually(async () => assert.equal((await listed(host, 'old')).ingress.state, 'learning'));
+  await callApi(host, '/v1/protection', { action: 'off', all: true }, 'POST');
+  for (const each of [host, other]) await callApi(each, '/v1/bridges', { on: false }, 'PUT');
 });
 
 function cut(host: LabHost, name: string, undo = false): Promise<api.CutResult> {

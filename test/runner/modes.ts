@@ -43,7 +43,8 @@ const ROTATION_LIMIT_MINUTES = 20;
 /** The lab tests that cannot run with the managed plugin. */
 const NOT_WITH_PLUGIN = [
   'adopt', // `weir adopt` refuses to run with the plugin
-  'tutorial', // uses `weir adopt`
+  'bridge-commands', // so does `weir bridges on`
+  'tutorial', // protects containers on a bridge
   'quickstart', // starts its own agent
   'quickstart-down', // quickstart does not know the plugin
   'plugin', // starts its own plugin

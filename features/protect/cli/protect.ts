@@ -16,6 +16,7 @@ import {
   withOutput,
 } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
+import { includeBridges } from '../../bridges/cli.ts';
 import { behindText, changeText, isEmptyChange, labelsText, protectionText } from './text.ts';
 
 interface Options extends OutputOptions {
@@ -108,7 +109,19 @@ async function protect(io: Io, client: Client, names: string[], options: Options
   const isBare = names.length === 0 && !['all', 'since', ...MODES].some((key) => key in options);
   if (options.list || isBare)
     return show(io, options, await client.call('getProtection', { query: { name: names } }), protectionText);
-  return change(io, client, toRequest(names, options), options);
+  const request = toRequest(names, options);
+  // Only learning turns the rules on. Nothing has been seen on the bridges before, so --enforce would deny everything.
+  const onBridges = request.action === 'learn' ? await includeBridges(io, client, names, options) : [];
+  if (!options.dryRun || onBridges.length === 0) return change(io, client, request, options);
+  // The agent can plan for containers on bridges only once the rules are on.
+  const { revision } = await client.call('getPolicy', { query: {} });
+  const notes = [`then ${names.join(', ')} would learn`];
+  return show(
+    io,
+    options,
+    { revision, scopes: [], added: [], removed: [], notes },
+    () => `${printable(notes.join())}\n`,
+  );
 }
 
 function mode(flags: string, description: string): Option {

@@ -47,6 +47,7 @@ import {
   OTHERS,
   refusedLookup,
   type Sighting,
+  WORLD,
 } from './sighting.ts';
 
 export interface Choices {
@@ -119,7 +120,7 @@ function outsidePeer(
 function toQuery({ flow, server }: OfFlow): TraceQuery {
   const labelsOf = (peer: api.FlowPeer, names: string[]): string[] => {
     if (isContainer(peer)) return labelsWithName(memberAt(peer));
-    const host = hostEntity(peer);
+    const host = peer.hidden ? WORLD : hostEntity(peer);
     return host === undefined ? [...names, `cidr:${parseCidr(peer.ip).text}`] : [`reserved:${host}`];
   };
   const [source, refused, { request }] = [labelsOf(flow.source, []), refusedLookup(flow), flow];

@@ -78,7 +78,7 @@ export function toSighting(flow: api.Flow, kind: Sighting['kind']): Sighting | u
   const inside = insideName(flow.source);
   if (inside === undefined && flow.reasonCode === DROP_HOST_POLICY_DENIED)
     return withId({ kind, flow, client: WORLD, server: 'host', port: '' });
-  const client = inside ?? outsideClient(flow.source.ip, kind);
+  const client = inside ?? outsideClient(flow.source, kind);
   const name = refusedLookup(flow);
   // A lookup shows no port. If the client wants another one than that of HTTPS, its next attempt gets an entry.
   if (name !== undefined) return withId({ kind, flow, client, server: name, port: '443/tcp' });
@@ -87,9 +87,12 @@ export function toSighting(flow: api.Flow, kind: Sighting['kind']): Sighting | u
   return withId({ kind, flow, client, server, port: portText(flow) }, detail);
 }
 
-/** A denied client of the LAN gets its own entry, so that allowing it does not open the port to the world. */
-function outsideClient(address: string, kind: Sighting['kind']): string {
-  const range = kind === 'denied' ? privateRangeAround(address) : undefined;
+/**
+ * A denied client of the LAN gets its own entry, so that allowing it does not open the port to the world. No rule on an
+ * address admits a client that Docker hides.
+ */
+function outsideClient({ ip, hidden }: api.FlowPeer, kind: Sighting['kind']): string {
+  const range = kind === 'denied' && !hidden ? privateRangeAround(ip) : undefined;
   return range?.replace(/^(.*:.*)\//, '[$1]/') ?? WORLD;
 }
 
