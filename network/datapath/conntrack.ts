@@ -252,7 +252,9 @@ export class Conntrack {
       key.writeUInt16BE(lowPort, ctKeyOffset.lowPort);
       key.writeUInt16BE(highPort, ctKeyOffset.highPort);
       key[ctKeyOffset.protocol] = ends.protocol;
-      return this.#ct.map.lookup(key);
+      const onWeirNetwork = this.#ct.map.lookup(key);
+      key[ctKeyOffset.initiatorHigh] = ON_BRIDGE;
+      return onWeirNetwork ?? this.#ct.map.lookup(key);
     };
     const entry =
       find(source, ends.sourcePort, destination, ends.destinationPort) ??
