@@ -185,7 +185,7 @@ export async function bridgesOn(testbed: Testbed, rounds: number): Promise<Repor
   for (const client of clients) if (!(await host.docker('logs', client)).includes('"again":0')) disturbed++;
   await turnBridges(host, false);
   await testbed.clear();
-  await host.docker('network', 'rm', ...projects);
+  await host.attemptDocker('network', 'rm', ...projects);
   return {
     title: `Turning the rules on for ${STACKS * PER_STACK} running containers on bridges`,
     figures: [

@@ -123,7 +123,7 @@ bridges.test(
     await turnBridges(host, true);
     await keepsTalking(host, 'pool');
     assert.equal(await drops(host, /^(Policy|Invalid)/), 0);
-    await eventually(async () => assert.match(await host.weir('policy', 'suggest', 'pool'), /db:5432/));
+    await eventually(async () => assert.match(await host.weir('policy', 'suggest'), /db:5432/));
     await host.run(['sysctl', '-e', 'net.bridge.bridge-nf-call-iptables=1']);
   },
 );
