@@ -115,6 +115,12 @@ export class ServedContainer {
     // Any container can join a bridge while the agent is stopped, and Docker would forward blocked names through it.
     else if (this.#parts.blockedNames.isActive) this.#attach('lists');
     else this.#attach(share === 'tcp' ? 'tcp' : 'none');
+    this.#answer(share);
+  }
+
+  /** Takes these queries, or all for a while if some have waited, and answers those. */
+  #answer(share: QueryShare): void {
+    const client = this.#client;
     const held = this.#parts.held.release(client.sandbox);
     this.#hadHeld ||= held.length > 0 || (client.isBridged && client.isWaiting && !client.lacksServer);
     if (client.isWaiting || held.length > 0) this.#waitedAt = monotonicClock.now();

@@ -367,14 +367,7 @@ export class Endpoints {
    * or a bridge while the rules are off there.
    */
   isMixed(address: string): boolean {
-    const endpoint = this.#table.withAddress(address);
-    if (endpoint === undefined) return false;
-    const { networks } = this.#options;
-    const covered = [...networks.list(), ...networks.bridges()];
-    // Until a container has started, Docker names its networks as the user did, which may be by their ID.
-    const isCovered = (text: string): boolean =>
-      covered.some(({ id, name }) => name === text || (text.length >= 12 && id.startsWith(text)));
-    return endpoint.container?.networks.every(isCovered) === false;
+    return !this.#options.networks.hasAll(this.#table.withAddress(address)?.container?.networks ?? []);
   }
 
   /** Whether the endpoint exists, no call for it is running, and the last one was at least `ms` ago. */

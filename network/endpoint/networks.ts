@@ -155,6 +155,14 @@ export class Networks {
     return [...this.#bridges.values()];
   }
 
+  /** Whether rules hold on all these networks. Until a container has started, Docker may name them by their IDs. */
+  hasAll(names: readonly string[]): boolean {
+    const known = [...this.list(), ...this.bridges()];
+    return names.every((text) =>
+      known.some(({ id, name }) => name === text || (text.length >= 12 && id.startsWith(text))),
+    );
+  }
+
   /** Returns a network on which rules hold: one of weir, or one of `bridges`. */
   findAny(id: string): Network | undefined {
     return this.#byId.get(id) ?? this.#bridges.get(id);
