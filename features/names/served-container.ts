@@ -116,6 +116,7 @@ export class ServedContainer {
     else if (this.#parts.blockedNames.isActive) this.#attach('lists');
     else this.#attach(share === 'tcp' ? 'tcp' : 'none');
     this.#answer(share);
+    this.#dns?.resume();
   }
 
   /** Takes these queries, or all for a while if some have waited, and answers those. */
@@ -127,7 +128,6 @@ export class ServedContainer {
     const taken = this.#hadHeld && this.hasJustWaited ? 'all' : share;
     if (taken !== this.#takenQueries) this.#take(taken);
     for (const each of held) this.#dns?.receive(each.query, each.client);
-    this.#dns?.resume();
   }
 
   close(): void {
