@@ -126,10 +126,8 @@ function encodeMetric(): Buffer {
 
 /** Returns the maps of a loaded object, or of pins. They are closed with the object. */
 export function openMaps(object: Pick<BpfObject, 'map'>) {
-  const typed = <K, V>(
-    name: (typeof MAPS)[number],
-    ...rest: [Codec<K>, Codec<V>, (() => void)?]
-  ): TypedMap<K, V> => new TypedMap(object.map(name), ...rest);
+  const typed = <K, V>(name: (typeof MAPS)[number], ...rest: [Codec<K>, Codec<V>, (() => void)?]) =>
+    new TypedMap(object.map(name), ...rest);
   const l = layout;
   const epoch = typed('weir_epoch', number32, number32);
   // The programs cache the results of lookups in each connection's entry, together with the "epoch", a counter. A write
