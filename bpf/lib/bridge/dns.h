@@ -12,7 +12,7 @@
 #include "proxy.h"
 
 /* Whether a container's frame goes where the agent's query would go, and not to a router of the container's choice. */
-__noinline int query_is_direct(struct __sk_buff *skb)
+static __noinline int query_is_direct(struct __sk_buff *skb)
 {
 	const struct context *context = context_get();
 	const struct endpoint *client = context ? bpf_map_lookup_elem(&weir_bridged, &context->packet.source) : 0;
@@ -49,7 +49,7 @@ static __always_inline int port_dns(struct __sk_buff *skb, struct context *conte
 }
 
 /* Whether the packet belongs to a query that the agent forwards. `is_answer` says that it is from the server. */
-__noinline int query_is_forwarded(struct __sk_buff *skb, __u32 is_answer)
+static __noinline int query_is_forwarded(struct __sk_buff *skb, __u32 is_answer)
 {
 	const struct context *context = context_get();
 	struct bpf_sock_tuple tuple = {};
@@ -96,7 +96,7 @@ __noinline int query_is_forwarded(struct __sk_buff *skb, __u32 is_answer)
 }
 
 /* Delivers a server's answer from the client's port to the agent. Returns 0 or a drop reason. */
-__noinline int answer_take(struct __sk_buff *skb)
+static __noinline int answer_take(struct __sk_buff *skb)
 {
 	struct context *context = context_get();
 	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
