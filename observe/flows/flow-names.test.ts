@@ -90,7 +90,10 @@ test("a client that Docker hides has the name of neither the host nor its addres
     nodeAt: () => undefined,
   });
   containers.update();
-  const identityAt = (address: string): number => (address === '172.18.0.1' ? 1 : 2);
+  const identityAt = (address: string): number => {
+    assert.notEqual(address, '');
+    return address === '172.18.0.1' ? 1 : 2;
+  };
   const names = flowNames({ ...sources, containers, identityAt }, new PolicyRevisions());
   const client = (source: string, sourceIdentity = 2, destinationEndpoint = 1): unknown => {
     const peer = toFlowPeer(
@@ -105,7 +108,7 @@ test("a client that Docker hides has the name of neither the host nor its addres
     [true, true, 'web'],
   );
   assert.deepEqual(
-    [client('172.18.0.1', 1), client('203.0.113.1'), client('172.18.1.2', 2, 9)],
-    [undefined, undefined, undefined],
+    [client('172.18.0.1', 1), client('203.0.113.1'), client('172.18.1.2', 2, 9), client('')],
+    [undefined, undefined, undefined, undefined],
   );
 });

@@ -78,7 +78,9 @@ export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions):
       if (local === undefined) return { endpoint: 0, identity: sources.identityAt(address) };
       return { endpoint: local.endpointId, identity: local.owner?.identity ?? 0 };
     }),
+    // The counters of traffic have no address for a client from outside.
     isHidden: (address, server) =>
+      address !== '' &&
       containers.endpoint(server)?.isBridged === true &&
       (containers.endpointAt(address) !== undefined || isHost(address)),
     isEncrypted: cachedForBatch(sources.isEncrypted),
