@@ -12,6 +12,7 @@ import { until } from '../run.ts';
 import { runSandbox } from '../sandbox-lab.ts';
 import { ALLOWED_SECONDS, getsForbidden, kcatIn, passes, sharesPorts } from './attempts.ts';
 import { BLOCKING } from './blocking.ts';
+import { BRIDGES } from './bridges.ts';
 import { addFloatingCounters, blockList, floatingPort, hostFirewall, userChain } from './counters.ts';
 import { fails, failsByName, isCounted, kafkaFails } from './denies.ts';
 import { INTERCEPTION } from './interception.ts';
@@ -19,12 +20,10 @@ import { MESH } from './mesh.ts';
 import { PROTECTION } from './protection.ts';
 import type { Feature } from './site.ts';
 import { PATIENT_RESOLVER } from './workload.ts';
-import { FLOATING, HOSTS, METRICS, OTHER, WORLD } from './site.ts';
+import { BLOCKED, FLOATING, HOSTS, KEY, METRICS, OTHER, WORLD } from './site.ts';
 
 /** The mark of each deny starts with it. */
 export const DENIED = 'DENIED';
-const BLOCKED = '192.168.80.66';
-const KEY = 'sk-never-in-the-container';
 
 /** Returns a rule that lets `client` reach a port of `server`, with these rules on requests. */
 function ingress(server: string, client: string, port: number, rules?: object): object {
@@ -367,6 +366,7 @@ export const FEATURES: readonly Feature[] = [
     },
   },
   ...BLOCKING,
+  ...BRIDGES,
   MESH,
   {
     name: 'flows and metrics',

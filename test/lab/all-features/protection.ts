@@ -8,8 +8,6 @@ import { fails } from './denies.ts';
 import { NOTIFICATIONS } from './notifications.ts';
 import type { Feature } from './site.ts';
 
-const ENTRY = 'denied guard vault 80/tcp';
-
 /** Returns a rule as `weir protect --export policy` prints it. */
 function enforced(name: string, direction: string): object {
   return {
@@ -20,27 +18,35 @@ function enforced(name: string, direction: string): object {
   };
 }
 
+/** Returns the rules and attempts for an enforced client on the first host and its enforced server. */
+export function enforcedPair(client: string, server: string, stranger: string): Omit<Feature, 'name'> {
+  const entry = `denied ${client} ${server} 80/tcp`;
+  return {
+    rules: [client, server].flatMap((name) => [enforced(name, 'ingress'), enforced(name, 'egress')]),
+    allows: {
+      'what the review on the other host has allowed': async (site, mark) => {
+        const [first, second] = site.hosts;
+        if (!JSON.stringify(await callApi(second, '/v1/protection')).includes(`${server}:80/tcp`)) {
+          await eventually(async () => {
+            await first.attemptIn(client, 'curl', '-m', '1', `http://${server}/`);
+            assert.ok((await openEntries(second)).has(entry));
+          });
+          await decide(second, 'allow', entry);
+        }
+        await passes(client, `http://${server}/`)(site, mark);
+      },
+    },
+    denies: {
+      'another port': fails(client, `http://{${server}}:81/`),
+      'another client': fails(stranger, `http://{${server}}/`),
+    },
+  };
+}
+
 const ENFORCED: Feature = {
   name: 'protection',
   containers: { guard: { host: 0 }, vault: { host: 1 } },
-  rules: ['guard', 'vault'].flatMap((name) => [enforced(name, 'ingress'), enforced(name, 'egress')]),
-  allows: {
-    'what the review on the other host has allowed': async (site, mark) => {
-      const [first, second] = site.hosts;
-      if (!JSON.stringify(await callApi(second, '/v1/protection')).includes('vault:80/tcp')) {
-        await eventually(async () => {
-          await first.attemptIn('guard', 'curl', '-m', '1', 'http://vault/');
-          assert.ok((await openEntries(second)).has(ENTRY));
-        });
-        await decide(second, 'allow', ENTRY);
-      }
-      await passes('guard', 'http://vault/')(site, mark);
-    },
-  },
-  denies: {
-    'another port': fails('guard', 'http://{vault}:81/'),
-    'another client': fails('near', 'http://{vault}/'),
-  },
+  ...enforcedPair('guard', 'vault', 'near'),
 };
 
 /** The webhooks report the denials between these containers. */

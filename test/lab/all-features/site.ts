@@ -34,6 +34,10 @@ export const HOSTS = ['192.168.80.1', '192.168.80.2'] as const;
 export const WORLD = '192.168.80.50';
 /** The same machine, but only other.example resolves to it. */
 export const OTHER = '192.168.80.51';
+/** The same machine, at an address that the first host blocks. */
+export const BLOCKED = '192.168.80.66';
+/** The value of the secret `key`. */
+export const KEY = 'sk-never-in-the-container';
 export const FLOATING = '192.168.80.240';
 export const METRICS = '127.0.0.1:9962';
 export const NAMES = ['api.example', 'docs.example', 'other.example'];
