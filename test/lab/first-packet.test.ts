@@ -1,11 +1,13 @@
 /** Invariants 1 and 2: policy holds for the first packet of a container, and while the agent is killed and starts again. */
 import assert from 'node:assert/strict';
+import { after, before, describe } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { sized } from '../../base/core/long.test-support.ts';
 import { isLong } from '../support/long.ts';
 import { callApi, setPolicy } from './api.ts';
-import { addressOf, remove, start } from './containers.ts';
-import { DRIVERS } from './driver.ts';
+import { type Attachment, ATTACHMENTS } from './attachments.ts';
+import { turnBridges } from './bridge-lab.ts';
+import { addressOf, remove } from './containers.ts';
 import type { LabHost } from './host.ts';
 import { finish, send, sendCommand, startReceiver } from './probe.ts';
 import type { Tally } from './probe.ts';
@@ -18,7 +20,6 @@ const DATAGRAMS = 10;
 const AT_ONCE = 3;
 
 const firstPacket = scene('restarts', async (host) => {
-  await host.docker('network', 'create', ...DRIVERS, '--ipv6', 'lane');
   await setPolicy(host, [
     {
       endpointSelector: { matchLabels: { role: 'target' } },
@@ -55,49 +56,70 @@ async function runs(host: LabHost, count: number, role: string, to: string[]): P
   return sent;
 }
 
-firstPacket.test(
-  'all datagrams of an allowed container arrive, including the first; none of a denied one',
-  async (host) => {
-    const options = { network: 'lane', labels: ['role=target'], port: 9000 };
-    const to = [await startReceiver(host, 'target', options), await addressOf(host, 'target', 'lane', 6)];
-    const allowed = await runs(host, ALLOWED_RUNS, 'friend', to);
-    const denied =
-      (await runs(host, DENIED_RUNS / 2, 'enemy', to)) + (await runs(host, DENIED_RUNS / 2, 'silenced', to));
-    assert.equal(allowed, ALLOWED_RUNS * DATAGRAMS);
-    assert.equal(denied, DENIED_RUNS * DATAGRAMS);
-    const tallies = await finish<Record<string, Tally>>(host, 'target');
-    assert.deepEqual(tallies, { f: { received: allowed, last: DATAGRAMS - 1 } });
-  },
-);
+async function holdsFromStart(host: LabHost, attachment: Attachment): Promise<void> {
+  const options = { network: 'lane', labels: ['role=target'], port: 9000 };
+  const to = [
+    await startReceiver(host, 'target', options),
+    await addressOf(host, 'target', 'lane', 6),
+  ].filter(Boolean);
+  await attachment.ready(host);
+  const allowed = await runs(host, ALLOWED_RUNS, 'friend', to);
+  const denied =
+    (await runs(host, DENIED_RUNS / 2, 'enemy', to)) + (await runs(host, DENIED_RUNS / 2, 'silenced', to));
+  assert.equal(allowed, ALLOWED_RUNS * DATAGRAMS);
+  assert.equal(denied, DENIED_RUNS * DATAGRAMS);
+  const { f: arrived, ...others } = await finish<Record<string, Tally>>(host, 'target');
+  assert.deepEqual(others, {});
+  // On a bridge, an allowed container loses what it sends while it waits at the gate.
+  if (!attachment.isBridge) assert.deepEqual(arrived, { received: allowed, last: DATAGRAMS - 1 });
+}
 
-firstPacket.test(
-  'while the agent is killed and starts again, allowed flows lose no datagram, and denied ones pass none',
-  async (host) => {
-    await remove(host);
-    const to = await startReceiver(host, 'target', { network: 'lane', labels: ['role=target'], port: 9000 });
-    const senders = [
-      { name: 'steady', role: 'friend', tag: 'e', fresh: false },
-      { name: 'fresh', role: 'friend', tag: 'n', fresh: true },
-      { name: 'denied', role: 'enemy', tag: 'd', fresh: true },
-    ];
-    for (const { name, role, ...stream } of senders) {
-      const command = sendCommand({ ...stream, to, port: 9000, count: 0, intervalUs: 5000 });
-      await start(host, name, { network: 'lane', labels: [`role=${role}`], command });
-    }
-    const denials = async (): Promise<number> =>
-      (await callApi<api.BpfMetric[]>(host, '/v1/bpf/metrics'))
-        .filter(({ reason }) => reason === 'Policy denied')
-        .reduce((sum, { packets }) => sum + packets, 0);
-    await host.killAgent();
-    await host.agent();
-    const before = await denials();
-    await until('the flows continue with the new agent', async () => (await denials()) > before + 100);
-    const [steady, fresh] = await Promise.all(
-      senders.map(({ name }) => finish<{ sent: number }>(host, name)),
-    );
-    assert.deepEqual(await finish<Record<string, Tally>>(host, 'target'), {
-      e: { received: steady!.sent, last: steady!.sent - 1 },
-      n: { received: fresh!.sent, last: fresh!.sent - 1 },
+async function holdsThroughKill(host: LabHost, attachment: Attachment): Promise<void> {
+  await remove(host);
+  const to = await startReceiver(host, 'target', { network: 'lane', labels: ['role=target'], port: 9000 });
+  const senders = [
+    { name: 'steady', role: 'friend', tag: 'e', fresh: false },
+    { name: 'fresh', role: 'friend', tag: 'n', fresh: true },
+    { name: 'denied', role: 'enemy', tag: 'd', fresh: true },
+  ];
+  for (const { name, role, ...stream } of senders) {
+    const command = sendCommand({ ...stream, to, port: 9000, count: 0, intervalUs: 5000 });
+    await attachment.start(host, name, { network: 'lane', labels: [`role=${role}`], command });
+  }
+  const denials = async (): Promise<number> =>
+    (await callApi<api.BpfMetric[]>(host, '/v1/bpf/metrics'))
+      .filter(({ reason }) => reason === 'Policy denied')
+      .reduce((sum, { packets }) => sum + packets, 0);
+  await host.killAgent();
+  await host.agent();
+  const earlier = await denials();
+  await until('the flows continue with the new agent', async () => (await denials()) > earlier + 100);
+  const [steady, fresh] = await Promise.all(senders.map(({ name }) => finish<{ sent: number }>(host, name)));
+  assert.deepEqual(await finish<Record<string, Tally>>(host, 'target'), {
+    e: { received: steady!.sent, last: steady!.sent - 1 },
+    n: { received: fresh!.sent, last: fresh!.sent - 1 },
+  });
+}
+
+for (const attachment of ATTACHMENTS)
+  describe(attachment.title, () => {
+    const { isBridge } = attachment;
+    // A bridge with IPv6 makes dockerd turn the host into a router, and in the default run other files follow.
+    before(() => attachment.createNetwork(firstPacket.host, 'lane', isLong || !isBridge));
+    after(async () => {
+      const { host } = firstPacket;
+      await remove(host);
+      await host.docker('network', 'rm', 'lane');
+      if (isBridge) await turnBridges(host, false);
     });
-  },
-);
+    firstPacket.test(
+      isBridge
+        ? 'no datagram of a denied container arrives, not even the first'
+        : 'all datagrams of an allowed container arrive, including the first; none of a denied one',
+      (host) => holdsFromStart(host, attachment),
+    );
+    firstPacket.test(
+      'while the agent is killed and starts again, allowed flows lose no datagram, and denied ones pass none',
+      (host) => holdsThroughKill(host, attachment),
+    );
+  });

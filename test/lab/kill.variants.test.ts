@@ -1,13 +1,14 @@
 /** Invariant 2: the agent can be killed at any time without an effect on traffic, policy or stored state. */
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
+import { describe, type TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import type { api } from '../../base/core/index.ts';
 import { sized } from '../../base/core/long.test-support.ts';
 import { callApi, setPolicy } from './api.ts';
+import { type Attachment, ATTACHMENTS } from './attachments.ts';
 import { compile } from './compile.ts';
 import { importLabImage, remove, start } from './containers.ts';
-import { DRIVERS } from './driver.ts';
 import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { finish, send, sendCommand, startReceiver } from './probe.ts';
@@ -43,21 +44,19 @@ interface Footprint {
 }
 
 let bare: Footprint;
-const kill = lab(
-  () => LabHost.start({ name: 'kill' }),
-  async (host) => {
-    await importLabImage(host, [await compile(host, 'talk')]);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, NETWORK);
-    await setPolicy(host, [
-      {
-        endpointSelector: { matchLabels: { role: 'target' } },
-        ingress: [{ fromEndpoints: [{ matchLabels: { role: 'friend' } }] }],
-      },
-    ]);
-    bare = await footprint(host);
-  },
-);
+
+async function prepare(host: LabHost, attachment: Attachment): Promise<void> {
+  await importLabImage(host, [await compile(host, 'talk')]);
+  await host.agent();
+  await attachment.createNetwork(host, NETWORK);
+  await setPolicy(host, [
+    {
+      endpointSelector: { matchLabels: { role: 'target' } },
+      ingress: [{ fromEndpoints: [{ matchLabels: { role: 'friend' } }] }],
+    },
+  ]);
+  bare = await footprint(host);
+}
 
 /** Everything that can be leaked when a container is removed. */
 async function footprint(host: LabHost): Promise<Footprint> {
@@ -66,7 +65,7 @@ async function footprint(host: LabHost): Promise<Footprint> {
   const links = (await lines('ip', '-o', 'link')).map((line) => /^\d+: ([^:@]+)/.exec(line)?.[1] ?? '');
   const pools = await callApi<api.Pool[]>(host, '/v1/ipam');
   return {
-    links: links.filter((name) => !name.startsWith('docker')),
+    links: links.filter((name) => !name.startsWith('docker')).toSorted(),
     routes: (await lines('ip', '-4', 'route', 'show', 'table', 'all')).filter(
       (line) => !line.includes('docker0'),
     ),
@@ -80,10 +79,6 @@ async function footprint(host: LabHost): Promise<Footprint> {
     bpfEndpoints: (await callApi<api.BpfEndpoint[]>(host, '/v1/bpf/endpoint')).length,
     allocated: pools.reduce((sum, pool) => sum + pool.allocated, 0),
   };
-}
-
-function startSender(host: LabHost, name: string, role: string, stream: Stream): Promise<string> {
-  return start(host, name, { network: NETWORK, labels: [`role=${role}`], command: sendCommand(stream) });
 }
 
 /** Kills the agent repeatedly, at evenly distributed times of its life. An agent is running at the end. */
@@ -119,18 +114,30 @@ async function runContainers(
   return tally;
 }
 
-kill.test(`${KILLS} kills: no loss on allowed flows, no packet on denied ones`, async (host, context) => {
+/** Starts allowed and denied flows of UDP and TCP. Returns the address of the receiver of datagrams. */
+async function startFlows(host: LabHost, attachment: Attachment): Promise<string> {
+  const startSender = (name: string, role: string, stream: Stream): Promise<string> =>
+    attachment.start(host, name, {
+      network: NETWORK,
+      labels: [`role=${role}`],
+      command: sendCommand(stream),
+    });
   const to = await startReceiver(host, 'target', { network: NETWORK, labels: ['role=target'], port: 9000 });
   const endless = { to, port: 9000, count: 0 };
-  await startSender(host, 'steady', 'friend', { ...endless, tag: 'e', intervalUs: 1000 });
-  await startSender(host, 'fresh', 'friend', { ...endless, tag: 'n', intervalUs: 5000, fresh: true });
-  await startSender(host, 'denied', 'stranger', { ...endless, tag: 'd', intervalUs: 5000, fresh: true });
+  await startSender('steady', 'friend', { ...endless, tag: 'e', intervalUs: 1000 });
+  await startSender('fresh', 'friend', { ...endless, tag: 'n', intervalUs: 5000, fresh: true });
+  await startSender('denied', 'stranger', { ...endless, tag: 'd', intervalUs: 5000, fresh: true });
   const options = { network: NETWORK, labels: ['role=target'], command: ['talk', 'serve', '9001'] };
   const server = await start(host, 'server', options);
   for (const [name, role, mode, intervalUs] of TALKERS) {
     const command = ['talk', mode, server, '9001', intervalUs];
-    await start(host, name, { network: NETWORK, labels: [`role=${role}`], command });
+    await attachment.start(host, name, { network: NETWORK, labels: [`role=${role}`], command });
   }
+  return to;
+}
+
+async function keepsFlows(host: LabHost, attachment: Attachment, context: TestContext): Promise<void> {
+  const to = await startFlows(host, attachment);
   await host.weir('status');
   let over = false;
   const containers = Promise.all([1, 2, 3].map(() => runContainers(host, to, () => over)));
@@ -162,19 +169,20 @@ kill.test(`${KILLS} kills: no loss on allowed flows, no packet on denied ones`, 
     e: { received: steady, last: steady - 1 },
     n: { received: fresh, last: fresh - 1 },
   });
-});
+}
 
-kill.test('leaks no address, interface, route, map entry or file', async (host) => {
+async function leaksNothing(host: LabHost): Promise<void> {
   await remove(host);
   // State of interrupted calls is kept as long as dockerd may repeat them.
   const deadline = Date.now() + COLLECTED_MS;
   while (!isDeepStrictEqual(await footprint(host), bare) && Date.now() < deadline) await sleep(500);
   assert.deepEqual(await footprint(host), bare);
-});
+}
 
-kill.test('removes a container that ended while the agent was not running', async (host) => {
+async function removesEnded(host: LabHost, attachment: Attachment): Promise<void> {
   await start(host, 'stays', { network: NETWORK });
   await start(host, 'goes', { network: NETWORK });
+  await attachment.ready(host);
   await host.killAgent();
   const killed = host.docker('kill', 'goes'); // dockerd can repeat its calls until the agent runs again
   await sleep(500);
@@ -185,4 +193,17 @@ kill.test('removes a container that ended while the agent was not running', asyn
     return endpoints.length === 1 && endpoints.map((endpoint) => endpoint.containerName);
   });
   assert.deepEqual(names, ['stays']);
-});
+}
+
+for (const attachment of ATTACHMENTS)
+  describe(attachment.title, () => {
+    const { test } = lab(
+      () => LabHost.start({ name: 'kill' }),
+      (host) => prepare(host, attachment),
+    );
+    test(`${KILLS} kills: no loss on allowed flows, no packet on denied ones`, (host, context) =>
+      keepsFlows(host, attachment, context));
+    test('leaks no address, interface, route, map entry or file', leaksNothing);
+    test('removes a container that ended while the agent was not running', (host) =>
+      removesEnded(host, attachment));
+  });

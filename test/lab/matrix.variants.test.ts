@@ -3,13 +3,14 @@
  * trace` and a simple model must have the same result.
  */
 import assert from 'node:assert/strict';
+import { describe, type TestContext } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { sized } from '../../base/core/long.test-support.ts';
 import { SEED } from '../../base/core/seed.test-support.ts';
 import { callApi, setPolicy } from './api.ts';
+import { type Attachment, ATTACHMENTS } from './attachments.ts';
 import { importLabImage, reachable, startDual } from './containers.ts';
 import type { Dual } from './containers.ts';
-import { DRIVERS } from './driver.ts';
 import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { expected, randomRules, seeded } from './policy-model.ts';
@@ -34,20 +35,21 @@ const HTTP = 'httpd -p 81 -h /www; httpd -p 80 -h /www';
 const SERVE = ['sh', '-c', `echo here >/www/index.html; ${HTTP}; exec probe echo 80 81`];
 
 const addresses: Dual[] = [];
-const matrix = lab(
-  () => LabHost.start({ name: 'matrix' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, '--ipv6', 'grid');
-    for (const [index, labels] of LABELS.entries()) {
-      const flags = Object.entries(labels).map(([key, value]) => `${key}=${value}`);
-      addresses.push(
-        await startDual(host, `box${index}`, { network: 'grid', labels: flags, command: SERVE }),
-      );
-    }
-  },
-);
+
+async function prepare(host: LabHost, attachment: Attachment): Promise<void> {
+  await importLabImage(host);
+  await host.agent();
+  await attachment.createNetwork(host, 'grid', true);
+  for (const [index, labels] of LABELS.entries()) {
+    const flags = Object.entries(labels).map(([key, value]) => `${key}=${value}`);
+    addresses[index] = await startDual(host, `box${index}`, {
+      network: 'grid',
+      labels: flags,
+      command: SERVE,
+    });
+  }
+  await attachment.ready(host);
+}
 
 interface Pair extends Service {
   from: number;
@@ -101,26 +103,35 @@ async function traces(host: LabHost): Promise<Set<string>> {
   return allowed;
 }
 
-matrix.test(
-  `real connections, traces and a model agree for ${ROUNDS} random policies and ${PAIRS.length} connections per address family`,
-  async (host, context) => {
-    context.diagnostic(`seed ${SEED}`);
-    const random = seeded(SEED);
-    for (let round = 0; round < ROUNDS; round++) {
-      const rules = round === 0 ? [] : randomRules(random, WORLD);
-      await setPolicy(host, rules);
-      const model = PAIRS.filter((pair) =>
-        expected(rules, LABELS[pair.from] ?? {}, LABELS[pair.to] ?? {}, pair),
-      ).map(nameOf);
-      const about = `seed ${SEED}, round ${round}: ${JSON.stringify(rules)}`;
-      assert.deepEqual(
-        [...(await traces(host))].toSorted(),
-        model.toSorted(),
-        `difference between trace and model, ${about}`,
-      );
-      const found = await Promise.all(FAMILIES.map((family) => connections(host, family)));
-      for (const [at, family] of FAMILIES.entries())
-        assert.deepEqual(found[at], model.toSorted(), `difference between ${family} and model, ${about}`);
-    }
-  },
-);
+async function compare(host: LabHost, context: TestContext): Promise<void> {
+  context.diagnostic(`seed ${SEED}`);
+  const random = seeded(SEED);
+  for (let round = 0; round < ROUNDS; round++) {
+    const rules = round === 0 ? [] : randomRules(random, WORLD);
+    await setPolicy(host, rules);
+    const model = PAIRS.filter((pair) =>
+      expected(rules, LABELS[pair.from] ?? {}, LABELS[pair.to] ?? {}, pair),
+    ).map(nameOf);
+    const about = `seed ${SEED}, round ${round}: ${JSON.stringify(rules)}`;
+    assert.deepEqual(
+      [...(await traces(host))].toSorted(),
+      model.toSorted(),
+      `difference between trace and model, ${about}`,
+    );
+    const found = await Promise.all(FAMILIES.map((family) => connections(host, family)));
+    for (const [at, family] of FAMILIES.entries())
+      assert.deepEqual(found[at], model.toSorted(), `difference between ${family} and model, ${about}`);
+  }
+}
+
+for (const attachment of ATTACHMENTS)
+  describe(attachment.title, () => {
+    const { test } = lab(
+      () => LabHost.start({ name: 'matrix' }),
+      (host) => prepare(host, attachment),
+    );
+    test(
+      `real connections, traces and a model agree for ${ROUNDS} random policies and ${PAIRS.length} connections per address family`,
+      compare,
+    );
+  });

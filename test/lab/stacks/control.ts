@@ -1,8 +1,12 @@
-/** Runs each test of a Compose stack with weir. With `--long`, a second host runs it with Docker's bridge, for comparison. */
+/**
+ * Runs each test of a Compose stack with weir's driver. With `--long`, two more hosts run the unchanged stack on Docker's
+ * bridges: one without weir, for comparison, and one with weir's rules on bridges.
+ */
 import { after, before, test } from 'node:test';
 import type { TestContext } from 'node:test';
 import { isLong, withLong, type WithLong } from '../lab-test.ts';
-import { DRIVER } from '../driver.ts';
+import { allAdmitted } from '../bridge-lab.ts';
+import { DRIVER, PLUGIN_FOLDER } from '../driver.ts';
 import { LabHost } from '../host.ts';
 import { Lan } from '../lan.ts';
 import type { LabNamespace } from '../namespace.ts';
@@ -32,20 +36,23 @@ export interface StackTests {
 export const HOST = '192.168.77.1';
 export const NEIGHBOUR = '192.168.77.9';
 
-/** One of the two hosts, with the stacks that its tests have started. */
+/** How a host uses weir. */
+type Use = 'none' | 'bridges' | 'driver';
+
+/** One of the hosts, with the stacks that its tests have started. */
 class Side implements AsyncDisposable {
   readonly title: string;
   readonly #name: string;
-  readonly #driver: string | undefined;
+  readonly #use: Use;
   readonly #stacks = new Map<string, Promise<Stack>>();
   #lan: Lan | undefined;
   #host: LabHost | undefined;
   #neighbour: LabNamespace | undefined;
 
-  constructor(title: string, name: string, driver?: string) {
+  constructor(title: string, name: string, use: Use) {
     this.title = title;
     this.#name = name;
-    this.#driver = driver;
+    this.#use = use;
   }
 
   async start(): Promise<void> {
@@ -55,23 +62,26 @@ class Side implements AsyncDisposable {
     const lan = { segment, address: `${HOST}/24`, gateway: NEIGHBOUR };
     this.#host = await LabHost.start({ name: this.#name, lan });
     await importImages(this.#host);
-    if (this.#driver !== undefined) await this.#host.agent();
+    if (this.#use !== 'none') await this.#host.agent(this.#use === 'bridges' ? ['--bridges', 'on'] : []);
   }
 
   async run(file: string, body: Body, context: TestContext): Promise<void> {
     const [host, neighbour] = [this.#host, this.#neighbour];
     if (host === undefined || neighbour === undefined) throw new Error('the host is not running');
     try {
-      await body({ stack: await this.#stack(host, file), host, neighbour }, context);
+      const stack = await this.#stack(host, file);
+      if (this.#use === 'bridges') await allAdmitted(host);
+      await body({ stack, host, neighbour }, context);
     } catch (error) {
-      if (this.#driver !== undefined) console.error(`--- agent\n${host.agentLog()}\n---`);
+      if (this.#use !== 'none') console.error(`--- agent\n${host.agentLog()}\n---`);
       throw error;
     }
   }
 
   /** Returns the stack of a Compose file. The first call starts it. */
   #stack(host: LabHost, file: string): Promise<Stack> {
-    const started = this.#stacks.get(file) ?? Stack.up(host, file, this.#driver);
+    const started =
+      this.#stacks.get(file) ?? Stack.up(host, file, this.#use === 'driver' ? DRIVER : undefined);
     this.#stacks.set(file, started);
     return started;
   }
@@ -94,8 +104,10 @@ function define(title: string, sides: Side[], file: string, body: Body): void {
  * its tests.
  */
 export function controlled(name: string): (file: string) => StackTests {
-  const control = isLong ? [new Side("on Docker's bridge", `${name}-bridge`)] : [];
-  const weir = new Side('on weir', `${name}-weir`, DRIVER);
+  const control = isLong ? [new Side("on Docker's bridge", `${name}-bridge`, 'none')] : [];
+  if (isLong && PLUGIN_FOLDER === '')
+    control.push(new Side("on Docker's bridge with weir", `${name}-both`, 'bridges'));
+  const weir = new Side('on weir', `${name}-weir`, 'driver');
   const sides = [...control, weir];
   before(async () => {
     await Promise.all(sides.map((side) => side.start()));
