@@ -203,7 +203,7 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   { name: 'a protected year', files: 'protect-year', concerns: 'features/protect features/suggest' },
   { name: 'settings of dockerd', files: 'dockerd-settings', concerns: 'driver ipam network/datapath/stack' },
   { name: 'web page', files: 'ui', concerns: 'ui observe/query' },
-  { name: 'Compose stacks', files: 'stacks/*', concerns: 'driver ipam network/endpoint' },
+  { name: 'Compose stacks', files: 'stacks/*', concerns: 'driver features/bridges ipam network/endpoint' },
   { name: 'Debian package', files: 'package', peers: 'package-depends', concerns: DELIVERY },
 ];
 
@@ -341,6 +341,12 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
     peers: 'compose dockerd-28',
     concerns: 'features/adopt features/suggest/cli',
   },
+  {
+    name: "programs on Docker's bridges",
+    files: 'bridge-programs',
+    peers: 'ansible firewalls traefik',
+    concerns: 'bpf/lib/bridge features/bridges',
+  },
   { name: 'Compose 5', files: 'compose-hooks', peers: 'compose', concerns: 'driver network/endpoint' },
   {
     name: 'Docker',
@@ -350,7 +356,8 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
   {
     name: 'crashes and bad input',
     files: 'agent-restarts bad-input interrupted kill power-cut',
-    concerns: 'agent base/core base/feature base/kvstore driver network/subsystems network/api',
+    concerns:
+      'agent base/core base/feature base/kvstore driver features/bridges network/subsystems network/api',
   },
 ];
 

@@ -7,17 +7,11 @@ import { IMAGE } from './containers.ts';
 import { httpsLab, SITE } from './https-lab.ts';
 import { until } from './run.ts';
 import { MACHINE_PROGRAMS, sandboxCommand } from './sandbox-lab.ts';
+import { POWERS, WRITABLE } from './inner-dockerd.ts';
 
 const lab = httpsLab('builder');
-/** In place of --privileged, which fails on machines whose root lacks a capability. */
-const POWERS = [
-  ...['SYS_ADMIN', 'NET_ADMIN'].map((name) => `--cap-add=${name}`),
-  ...['seccomp', 'apparmor', 'systempaths'].map((name) => `--security-opt=${name}=unconfined`),
-];
 const PLUGINS = join(peer('buildx'), 'usr/libexec/docker/cli-plugins');
 const BUILDX = ['-e', 'DOCKER_CONFIG=/config', '-v', `${PLUGINS}:/config/cli-plugins:ro`];
-const WRITABLE =
-  'for path in /sys/fs/cgroup /sys/fs/cgroup/*/; do mount -o remount,bind,rw $path; done; exec "$0" "$@"';
 const DOCKERFILE = `
 FROM ${IMAGE}
 RUN curl -ksS https://api.example/plain
