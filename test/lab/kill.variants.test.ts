@@ -69,8 +69,8 @@ async function footprint(host: LabHost): Promise<Footprint> {
     routes: (await lines('ip', '-4', 'route', 'show', 'table', 'all')).filter(
       (line) => !line.includes('docker0'),
     ),
-    // the programs for Docker's DNS server stay loaded from the first container on
-    pins: await lines('find', '/sys/fs/bpf', '-not', '-path', '*/weir/resolver*'),
+    // The programs for Docker's DNS server stay loaded from the first container on. A new bridge gets its own a little later.
+    pins: await lines('find', '/sys/fs/bpf', '-not', '-path', '*/weir/resolver*', '-not', '-name', 'br-*'),
     // These two are written in the background, the first only after a denial.
     files: readdirSync(`/proc/${host.machine.pid}/root/var/lib/weir`)
       .filter((name) => !/^(review\.json|policy-history)/.test(name))
