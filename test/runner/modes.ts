@@ -44,6 +44,9 @@ const ROTATION_LIMIT_MINUTES = 20;
 const NOT_WITH_PLUGIN = [
   'adopt', // `weir adopt` refuses to run with the plugin
   'bridge-commands', // so does `weir bridges on`
+  'bridge-names', // likewise
+  'bridge-programs', // likewise
+  'bridges', // likewise
   'tutorial', // protects containers on a bridge
   'quickstart', // starts its own agent
   'quickstart-down', // quickstart does not know the plugin
