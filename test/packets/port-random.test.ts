@@ -8,7 +8,7 @@ import { model, type ModelPeer } from '../../policy/resolve/model.test-support.t
 import * as random from '../../policy/resolve/random-policy.test-support.ts';
 import { type Cast, CASTS, db, type Role, ROLES, web } from '../support/cast.ts';
 import { readFrame } from '../support/frame.ts';
-import { macBytes } from '../support/packet.ts';
+import { ipBytes, macBytes } from '../support/packet.ts';
 import { Random } from '../support/random.ts';
 import { packetFrom, packetTo } from './case.ts';
 import { EnforcedRig } from './enforced-rig.ts';
@@ -33,6 +33,12 @@ function icmp6Type(frame: Buffer): number {
   return frame.readUInt16BE(12) === 0x86dd && frame[20] === 58 ? (frame[54] ?? 0) : 0;
 }
 
+/** The host gets only packets whose port is known, because it may be a published one. */
+function mayBeForHost(frame: Buffer): boolean {
+  const address = frame.readUInt16BE(12) === 0x86dd ? frame.subarray(38, 54) : frame.subarray(30, 34);
+  return address[0] === 0xfe || CASTS.some(({ host }) => address.equals(ipBytes(host.ip)));
+}
+
 /** Checks frames that have their sender's MAC address. Every second one is for that of db. */
 function assertOfFrames(holds: (sender: Role, frame: Buffer) => boolean): void {
   const source = new FrameSource(new Random(SEED), 'stack');
@@ -47,7 +53,8 @@ function assertOfFrames(holds: (sender: Role, frame: Buffer) => boolean): void {
 
 ports.test('random and mutated frames pass unchanged without rules', () => {
   assertOfFrames((sender, frame) => {
-    const all = [ports.carry(sender, db, frame), ports.receive(sender, frame, { from: 'uplink' })];
+    const all = [ports.receive(sender, frame, { from: 'uplink' })];
+    if (!mayBeForHost(frame)) all.push(ports.carry(sender, db, frame));
     // A message that configures an IPv6 link announces its source address, which may be that of a neighbour.
     if (icmp6Type(frame) >= 130 && icmp6Type(frame) < 154) return true;
     return all.every(({ verdict, data }) => verdict === 'passes' && data.equals(frame));

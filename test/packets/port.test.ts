@@ -121,6 +121,13 @@ for (const { family, web, webBack, db, client, host, world, partner, unspecified
       assertVerdict(ports.send(web, toPublished, { vlan: 0x2000 }), 'DROP_POLICY_DENY');
     });
 
+  test('a packet with options reaches a neighbour, but no published port, where it would pass a deny', () => {
+    const options = Buffer.from([6, 0, 1, 4, 0, 0, 0, 0]);
+    const reason = web.ip.includes(':') ? 'DROP_INVALID_EXTENSION_HEADER' : 'DROP_IP_OPTIONS';
+    assertVerdict(ports.carry(web, db, syn.ip({ options })), 'passes');
+    assertVerdict(ports.send(web, toPublished.ip({ options })), reason);
+  });
+
   test('no source address counts after a published port has translated the packet', () => {
     ports.restrict(db, 'ingress', { peer: partner.identity }, { peer: web.identity });
     for (const { ip: source } of [partner, web])

@@ -58,6 +58,26 @@ __noinline int unless_open(__u32 reason, __u32 direction)
 #define PORT_PARSED -1
 #define VLAN_ID_MASK 0xfff
 
+/*
+ * Whether a packet that `parse` has refused could still reach docker-proxy. Its port is unknown, so the deny rules of the
+ * container behind that port could not be applied (published.h).
+ */
+__noinline int may_reach_relay(__u32 reason)
+{
+	const struct context *context = context_get();
+	const struct packet *packet;
+
+	if (!context || context->outcome.direction != DIRECTION_EGRESS)
+		return false;
+	packet = &context->packet;
+	if (!is_host(&packet->destination) && !addr_is_link_local6(&packet->destination))
+		return false;
+	if (reason == DROP_INVALID_EXTENSION_HEADER)
+		return packet->protocol != IPPROTO_AH;
+	return reason && reason != DROP_FRAGMENT_NOT_FOUND &&
+	       (packet->protocol == IPPROTO_TCP || packet->protocol == IPPROTO_UDP || packet->protocol == IPPROTO_SCTP);
+}
+
 /* Parses a frame, and decides on it unless policy has to. Returns 0, a drop reason or PORT_PARSED. */
 static __always_inline int port_parse(struct __sk_buff *skb, struct context *context, const struct device *port,
 				      __u32 sender)
@@ -72,6 +92,8 @@ static __always_inline int port_parse(struct __sk_buff *skb, struct context *con
 	of_link = reason ? link_check(skb, port, sender, reason) : LINK_OTHER;
 	if (of_link != LINK_OTHER)
 		return of_link;
+	if (may_reach_relay(reason))
+		return reason;
 	return unless_open(reason ? reason : DROP_VLAN, context->outcome.direction);
 }
 
