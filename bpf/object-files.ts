@@ -7,3 +7,4 @@ export const SOCKET_ELF = new URL('../bpf/socket.bpf.o', import.meta.url);
 export const RESOLVER_ELF = new URL('../bpf/resolver.bpf.o', import.meta.url);
 export const BLOCK_ELF = new URL('../bpf/block.bpf.o', import.meta.url);
 export const BLOCK_XDP_ELF = new URL('../bpf/block-xdp.bpf.o', import.meta.url);
+export const GATE_ELF = new URL('../bpf/gate.bpf.o', import.meta.url);

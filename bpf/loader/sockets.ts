@@ -10,23 +10,19 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { HostError } from '../../base/core/index.ts';
 import {
-  attachCgroup,
   BpfMap,
   BpfObject,
   CGROUP_HOOKS,
   closeFd,
   openCgroupRoot,
-  openPinnedLink,
-  pinnedTarget,
-  pinObject,
   ProbeSocket,
   unpin,
-  updateLink,
 } from '../../base/kernel/index.ts';
 import type { CgroupHook } from '../../base/kernel/index.ts';
 import { decodeSocketProbe, decodeSocketRoute, encodeSocketProbe } from '../layout.gen.ts';
 import type { SocketRoute } from '../layout.gen.ts';
 import { SOCKET_ELF } from '../object-files.ts';
+import { attachPinned, isAttached } from './cgroup-links.ts';
 import { pinnedSizes } from './map-sizes.ts';
 
 const HOOKS = Object.keys(CGROUP_HOOKS) as CgroupHook[];
@@ -60,11 +56,13 @@ export function attachSockets(bpffs: string, setNetns: (netns: bigint) => void):
   const object = load(folders);
   try {
     const group = openCgroupRoot();
+    const attach = (hook: CgroupHook): void =>
+      attachPinned(object.program(hook), group, { hook, pin: join(folders.own, hook) });
     try {
       // This program comes first, because `netnsCookie` needs it.
-      attach(object, group, { hook: 'connect4', folder: folders.own });
+      attach('connect4');
       const netns = netnsCookie(object);
-      for (const hook of HOOKS) attach(object, group, { hook, folder: folders.own });
+      for (const hook of HOOKS) attach(hook);
       setNetns(netns);
     } finally {
       closeFd(group);
@@ -77,11 +75,6 @@ export function attachSockets(bpffs: string, setNetns: (netns: bigint) => void):
 /** Whether a link of `attachSockets` is gone or detached. */
 export function lacksSocketPrograms(bpffs: string): boolean {
   return HOOKS.some((hook) => !isAttached(join(bpffs, 'weir', 'sockets', hook)));
-}
-
-/** Whether a pinned cgroup link is attached. Its target is the ID of its cgroup, or 0 after it was detached. */
-function isAttached(pin: string): boolean {
-  return (pinnedTarget(pin) ?? 0) !== 0;
 }
 
 /** Returns the UDP sockets of the host that are connected to a Service of Kubernetes, by their cookies. */
@@ -125,25 +118,6 @@ function loadOnto({ maps, own }: Folders): BpfObject {
     keptMaps: ['weir_socket_probe'],
     maxEntries: pinnedSizes(maps, SHARED),
   });
-}
-
-/** Attaches the program for one hook to the cgroup `group`, or replaces the program of that hook's pinned link. */
-function attach(
-  object: BpfObject,
-  group: number,
-  { hook, folder }: { hook: CgroupHook; folder: string },
-): void {
-  const program = object.program(hook);
-  const pin = join(folder, hook);
-  if (!isAttached(pin)) unpin(pin);
-  const present = openPinnedLink(pin);
-  const link = present ?? attachCgroup(program, group, hook);
-  try {
-    if (present === undefined) pinObject(link, pin);
-    else updateLink(present, program);
-  } finally {
-    closeFd(link);
-  }
 }
 
 /**

@@ -8,11 +8,12 @@ import { DockerState } from './docker-state.ts';
 import { driverAdvice } from './driver-labels.ts';
 import { Gate } from './gate.ts';
 import { requireOnHost, requireSupport } from './requirements.ts';
-import type { BridgesConfig } from './settings.ts';
 import { BridgeWatch, type WatchSources } from './watch.ts';
 
 /** Each container waits for a moment when it starts. A longer wait than this is reported. */
 const USUAL_WAIT_MS = 5_000;
+const EARLY_QUERIES =
+  'a new container can send DNS queries before its rules hold; use a kernel with BTF, or `weir adopt`';
 
 /** A container that has no network on a bridge, because weir cannot apply its rules. */
 export interface CutOff {
@@ -23,7 +24,6 @@ export interface CutOff {
 }
 
 interface Sources extends WatchSources {
-  config: BridgesConfig;
   files: DockerFiles;
 }
 
@@ -118,6 +118,8 @@ export class Bridges {
       .flatMap(({ id, name, labels }) =>
         driverAdvice(labels, endpoints.ofContainer(id)).map((text) => `${name}: ${text}`),
       );
+    const { queryFailure } = this.#watch.gate;
+    if (queryFailure !== undefined) advice.push(`${EARLY_QUERIES} (${queryFailure})`);
     if (advice.length > 0) return { state: 'warning', message: [...new Set(advice)].join('; ') };
     const count = this.view().containers;
     return {
@@ -147,7 +149,7 @@ export class Bridges {
     // A port that still has its programs would drop the packets of one that has lost them.
     maps.bridges.set(0, { ...maps.bridges.get(0)!, phase: BridgePhase.PHASE_PASSING });
     this.#sources.holdQueries([]);
-    releaseBridges();
+    releaseBridges(this.#sources.config.bpffs);
     maps.published.replace([]);
     await Promise.all(endpoints.list().flatMap(({ key, port }) => (port ? endpoints.remove(key) : [])));
     for (const { id } of networks.bridges()) await networks.removeBridge(id);

@@ -30,21 +30,21 @@ export async function saveChoice({ stateDir }: Config, isOn: boolean): Promise<v
 }
 
 /** Writes the gate before dockerd starts its containers, if the rules are on. Returns whether it did. */
-export function gateAtBoot(config: Config): boolean {
+export function gateAtBoot(config: Config & { bpffs: string }): boolean {
   if (!isChosen(config) || Gate.exists) return false;
   // After a release or a new installation, containers run without a gate, and only the agent can take them over without
   // a gap. On an older kernel, a reload of nftables may just have removed the gate in front of them.
   const outlastsFlush = release().localeCompare('5.12', 'en', { numeric: true }) >= 0;
   if (outlastsFlush && listPorts().some(({ group }) => group !== ADMITTED)) return false;
-  const gate = new Gate();
+  const gate = new Gate(config.bpffs);
   gate.write();
   gate.close();
   return true;
 }
 
 /** Removes the gate, and then the programs of all ports and containers. Returns whether there was any of them. */
-export function releaseBridges(): boolean {
-  const hadGate = new Gate().remove();
+export function releaseBridges(bpffs: string): boolean {
+  const hadGate = new Gate(bpffs).remove();
   const netlink = Netlink.open();
   try {
     const ports = netlink.links('veth').filter(({ group }) => group === ADMITTED);

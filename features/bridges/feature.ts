@@ -115,7 +115,7 @@ export const bridgesFeature: Feature<BridgesConfig & NetworkConfig> = {
   subsystems: [bridgesSubsystem, routesSubsystem, startSubsystem],
   cleanUp: async ({ bpffs }) => {
     unpinPorts(bpffs);
-    return releaseBridges() ? ["programs and gate on Docker's bridges removed"] : [];
+    return releaseBridges(bpffs) ? ["programs and gate on Docker's bridges removed"] : [];
   },
   stateFiles: [CHOICE_FILE],
 };

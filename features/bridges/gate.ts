@@ -6,7 +6,10 @@
  * characters, so it also covers a bridge that is made while no agent runs. LXC, Incus, Podman and CNI use names of other
  * lengths. An admitted port is in a link group. ARP and neighbour discovery always pass: Docker announces a container's
  * address only when it starts, and the neighbours would keep its former MAC address.
+ *
+ * DNS queries can leave a container without crossing its bridge, so a BPF program holds those back (bpf/gate.bpf.c).
  */
+import { describeError } from '../../base/core/index.ts';
 import {
   GATE_TABLE,
   gateTables,
@@ -16,7 +19,7 @@ import {
   removeNftTable,
   type TableContent,
 } from '../../base/kernel/index.ts';
-import { StackTag } from '../../bpf/index.ts';
+import { attachQueryGate, detachQueryGate, hasQueryGate, StackTag } from '../../bpf/index.ts';
 import { ADMITTED } from '../../network/datapath/index.ts';
 
 const NAME = { family: 'bridge', table: GATE_TABLE } as const;
@@ -33,10 +36,11 @@ export function hasPortName(name: string): boolean {
 
 /** `exempt` has the ports with such a name on other bridges than Docker's. */
 function gateContent(exempt: readonly string[]): TableContent {
+  const named = { input: nft.input, output: nft.output };
   const ofPorts = (side: 'input' | 'output'): nft.Rule[] => [
     [nft.inGroup(side, ADMITTED), nft.accept],
-    ...exempt.map((name) => [nft[side](name), nft.accept]),
-    [nft[side](`${PORT_PREFIX}+`), nft.nameLength(side, PORT_LENGTH), nft.goTo('waiting')],
+    ...exempt.map((name) => [named[side](name), nft.accept]),
+    [named[side](`${PORT_PREFIX}+`), nft.nameLength(side, PORT_LENGTH), nft.goTo('waiting')],
   ];
   // These keep the broadcasts of a container with egress rules from the host and from other machines (bpf/lib/bridge/link.h).
   const notForHost = [nft.priority(StackTag.STACK_FOR_NEIGHBOURS), nft.drop];
@@ -68,8 +72,15 @@ function gateContent(exempt: readonly string[]): TableContent {
  * KernelError.
  */
 export class Gate {
+  /** Why the DNS queries of waiting containers are not held back. */
+  queryFailure: string | undefined;
+  readonly #bpffs: string;
   readonly #held = new HeldTable(NAME);
   #exempt: readonly string[] | undefined;
+
+  constructor(bpffs: string) {
+    this.#bpffs = bpffs;
+  }
 
   /** Whether the kernel has a gate, also one of another process. */
   static get exists(): boolean {
@@ -79,6 +90,7 @@ export class Gate {
   /** Whether the table is as this object has written it, and would outlast the agent. */
   get isIntact(): boolean {
     if (this.#exempt === undefined || this.#held.lacksHolder) return false;
+    if (this.queryFailure === undefined && !hasQueryGate(this.#bpffs)) return false;
     if (this.#held.isSupported) return true;
     const count = gateContent(this.#exempt).chains.flatMap(({ rules }) => rules).length;
     return gateTables().some(({ rules }) => rules === count);
@@ -92,6 +104,12 @@ export class Gate {
     if (this.#held.isSupported) removeOrdinary();
     else writeOrdinary(content);
     this.#exempt = exempt;
+    try {
+      attachQueryGate(this.#bpffs, ADMITTED, exempt);
+      this.queryFailure = undefined;
+    } catch (error) {
+      this.queryFailure = describeError(error);
+    }
   }
 
   /** Lets all ports pass. Returns whether there was a gate. */
@@ -100,6 +118,7 @@ export class Gate {
     this.#exempt = undefined;
     this.#held.write(undefined, tables);
     removeOrdinary();
+    detachQueryGate(this.#bpffs);
     return tables.length > 0;
   }
 

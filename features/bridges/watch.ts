@@ -16,6 +16,7 @@ import { Gate } from './gate.ts';
 import { addOpenConnections, type ConnectionSources } from './open-connections.ts';
 import { HostPorts } from './ports.ts';
 import { PublishedPorts } from './published.ts';
+import type { BridgesConfig } from './settings.ts';
 
 const IDLE_MS = 30_000;
 /** While a port waits, the pause between updates grows from the first of these to the second. */
@@ -25,12 +26,13 @@ const COMMAND_LENGTH = 15;
 const NO_MAC = '00:00:00:00:00:00';
 
 export interface WatchSources extends ContainerSources, ConnectionSources {
+  config: BridgesConfig & { bpffs: string };
   supervisor: Supervisor;
 }
 
 export class BridgeWatch {
   readonly containers: BridgedContainers;
-  readonly gate = new Gate();
+  readonly gate: Gate;
   readonly #sources: WatchSources;
   readonly #host: HostPorts;
   readonly #docker = new DockerState(() => this.wake());
@@ -41,6 +43,7 @@ export class BridgeWatch {
   constructor(sources: WatchSources) {
     const { netlink, object } = sources.datapath;
     this.#sources = sources;
+    this.gate = new Gate(sources.config.bpffs);
     this.containers = new BridgedContainers(sources);
     this.#published = new PublishedPorts(object.maps.published);
     this.#watches = [

@@ -44,7 +44,7 @@ export function listWaiting(): string[] | undefined {
 
 /** Lets all ports pass. Admitted ones keep their programs, and so their rules. */
 export function liftGate(bpffs: string): void {
-  new Gate().remove();
+  new Gate(bpffs).remove();
   forgetEnded(join(bpffs, 'weir/maps'));
 }
 

@@ -8,6 +8,7 @@ export const SCOPE = {
     'bpf/block.bpf.c',
     'bpf/block-xdp.bpf.c',
     'bpf/datapath.bpf.c',
+    'bpf/gate.bpf.c',
     'bpf/resolver.bpf.c',
     'bpf/socket.bpf.c',
     'driver/labels',

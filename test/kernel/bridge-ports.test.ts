@@ -3,8 +3,13 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, test } from 'node:test';
 import { hasClsact, Netlink } from '../../base/kernel/index.ts';
-import { DropReason } from '../../bpf/index.ts';
-import { BridgePorts, type DatapathOptions, type EndpointSpec } from '../../network/datapath/index.ts';
+import { attachQueryGate, detachQueryGate, DropReason } from '../../bpf/index.ts';
+import {
+  ADMITTED,
+  BridgePorts,
+  type DatapathOptions,
+  type EndpointSpec,
+} from '../../network/datapath/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import { needs } from '../support/needs.ts';
 import { openDatapath, ownerOf, startDatapath, until } from './datapath-rig.ts';
@@ -90,6 +95,18 @@ test('a port gets its programs when it is admitted, and never a route', async ()
   await assertRulesHold(open);
   assert.ok(!netlink.routes().some(({ destination }) => destination === `${open.ipv4}/32`));
   assert.equal(datapath.object.maps.endpoint.get(open.ipv4), undefined);
+});
+
+test("Docker's DNS address is closed only behind a waiting port", () => {
+  const reaches = ({ sandbox }: Plugged): boolean => {
+    sandbox.ip('link', 'set', 'lo', 'up');
+    return sandbox.run(['busybox', 'ping', '-c1', '-W1', '127.0.0.11']).status === 0;
+  };
+  attachQueryGate(bpffs.path, ADMITTED, []);
+  assert.deepEqual([reaches(open), reaches(shaped)], [true, false]);
+  attachQueryGate(bpffs.path, ADMITTED, [shaped.key]);
+  assert.ok(reaches(shaped));
+  detachQueryGate(bpffs.path);
 });
 
 test("the host's routes to a bridge are no fault of the datapath", () => {

@@ -4,7 +4,7 @@ import { after } from 'node:test';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { callApi, setPolicy, statusOf } from './api.ts';
 import { allAdmitted, drops, startBridged, turnBridges } from './bridge-lab.ts';
-import { addressOf, IMAGE, remove, start } from './containers.ts';
+import { addressOf, IMAGE, remove, runArguments, start } from './containers.ts';
 import { debianProgram, MOUNT } from './debian-program.ts';
 import { cannotConnect, isNameRefused } from './denials.ts';
 import { type LabHost, USER_CHAIN } from './host.ts';
@@ -20,7 +20,7 @@ const network = 'plain';
 const labels = ['weir.egress=api.example:443, web:80 GET /(index.html|large)?'];
 const flags = ['--volume', BUNDLE, ...MOUNT];
 const RELEASE = `import('${new URL('../../features/bridges/choice.js', import.meta.url).href}')
-  .then(({ releaseBridges }) => releaseBridges())`;
+  .then(({ releaseBridges }) => releaseBridges('/sys/fs/bpf'))`;
 
 let sites: Sites;
 let web: string;
@@ -115,6 +115,24 @@ test("Docker's server forwards nothing for a container without egress, or one th
   assert.equal(await dig(host, 'bot', 'api.example'), SITE);
   assert.ok(!asked.includes('leak.example'));
   await remove(host, 'wrong');
+});
+
+test("Docker's server forwards nothing for a container that starts while the agent is away", async (host) => {
+  await host.docker('network', 'create', '-d', 'macvlan', '-o', 'parent=docker0', 'direct');
+  await host.killAgent();
+  try {
+    await host.docker('run', '-d', ...runArguments('early', { network, flags, labels }));
+    await host.docker('run', '-d', ...runArguments('direct', { network: 'direct', flags }));
+    await Promise.all(['+notcp', '+tcp'].map((way) => hasNoAnswer(host, 'early', way, 'leak.example')));
+    assert.equal(await dig(host, 'direct', 'api.example'), SITE, 'only bridges wait');
+    assert.equal(await dig(host, 'web', 'api.example'), SITE);
+  } finally {
+    await host.agent();
+  }
+  await allAdmitted(host);
+  await resolvesOnlyItsName(host, 'early');
+  assert.ok(!asked.includes('leak.example'));
+  await remove(host, 'early', 'direct');
 });
 
 test('a DNS server on a bridge stays closed to weir networks, and to a denied client of its published port', async (host) => {

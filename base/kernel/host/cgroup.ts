@@ -26,6 +26,9 @@ export const CGROUP_HOOKS = {
 
 export type CgroupHook = keyof typeof CGROUP_HOOKS;
 
+/** `ingress` is the hook for each packet that a socket receives. */
+const ATTACH_TYPES = { ...CGROUP_HOOKS, ingress: 0 } as const;
+
 const CGROUP2_MAGIC = 0x63677270;
 const DETACH = 2; // MNT_DETACH
 /** Paths of the root cgroup for a container that shares the host's PID namespace. */
@@ -87,8 +90,8 @@ export function openCgroupRoot(): number {
 }
 
 /** Attaches a program in addition to those of other software, and returns the link's descriptor. */
-export function attachCgroup(programFd: number, cgroupFd: number, hook: CgroupHook): number {
-  const fd = libbpf().bpf_link_create(programFd, cgroupFd, CGROUP_HOOKS[hook], null);
+export function attachCgroup(programFd: number, cgroupFd: number, hook: keyof typeof ATTACH_TYPES): number {
+  const fd = libbpf().bpf_link_create(programFd, cgroupFd, ATTACH_TYPES[hook], null);
   if (fd === -ERRNO.EPERM)
     throw new KernelError(
       `attach ${hook} to the root cgroup`,

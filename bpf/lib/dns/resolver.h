@@ -23,17 +23,12 @@
 #include <linux/pkt_cls.h>
 #include <linux/tcp.h>
 #include <linux/udp.h>
+#include "marks.h"
 #include "unanswered.h"
 
-#define RESOLVER_ADDRESS bpf_htonl(0x7f00000b) /* 127.0.0.11 */
 /* The port of the agent's sockets. Clients never get a port this low at random, and no service uses it. */
 #define AGENT_PORT 253
 #define FIRST_RANDOM_PORT 1024
-/*
- * The value of tc_index in the agent's packets. No socket option sets this field, and packets that skip the egress
- * filter lack it.
- */
-#define AGENT_MARK 0x7765
 #define IP_FRAGMENTED bpf_htons(0x3fff)
 #define TCP_DNS_PREFIX 2 /* the length of a message */
 
@@ -163,6 +158,7 @@ static __always_inline int resolver_receive(struct __sk_buff *skb, enum guard gu
 
 	if (skb->tc_index == AGENT_MARK || !resolver_is_at(skb, offsetof(struct iphdr, daddr)))
 		return TC_ACT_UNSPEC;
+	skb->tc_index = FILTERED_MARK;
 	if (!local_parse(skb, &packet))
 		return guard == GUARD_ALL ? TC_ACT_SHOT : TC_ACT_UNSPEC;
 	is_guarded = guard == GUARD_ALL || (guard == GUARD_TCP && packet.protocol == IPPROTO_TCP);
