@@ -25,7 +25,7 @@ export async function importLabImage(host: LabHost, binaries: string[] = []): Pr
   await host.image(IMAGE, [await compile(host, 'probe'), ...binaries]);
 }
 
-function runArguments(name: string, options: ContainerOptions): string[] {
+export function runArguments(name: string, options: ContainerOptions): string[] {
   const labels = (options.labels ?? []).flatMap((label) => ['--label', label]);
   const serve = `echo ${name} >/www/index.html; httpd -p 81 -h /www; exec httpd -f -p 80 -h /www`;
   const command = options.command ?? ['sh', '-c', serve];
