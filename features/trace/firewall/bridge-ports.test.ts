@@ -125,6 +125,22 @@ test('the advice for a port that Docker publishes allows the connection', async 
   assert.equal((await traced('client host 8080', { labels })).verdict, 'allowed');
 });
 
+test('containers that a bridge separates get a warning and a command in place of entries', async () => {
+  const closed = { labels: { far: 'weir.egress=none', web: 'weir.ingress=none' } };
+  const adviceFor = async (line: string, setup: Setup) =>
+    (await traced(line, setup)).advice?.join('\n') ?? '';
+  const commands = { 'far web': 'shop far', 'native web': 'shop native', 'far native': 'own far' };
+  for (const setup of [closed, {}]) {
+    for (const [ends, words] of Object.entries(commands))
+      assert.match(
+        await adviceFor(`${ends} 80`, setup),
+        new RegExp(`^Warning: Docker separates.*\n.*docker network connect ${words}$`),
+      );
+    for (const line of ['client web 80', 'far host 8080', 'host web 80'])
+      assert.doesNotMatch(await adviceFor(line, setup), /separates/);
+  }
+});
+
 test('a preview shows that the deny of an address cuts the hidden clients of a container on a bridge', () => {
   const web = { id: 300, labels: ['weir:name=web', 'weir:network=shop'] };
   const comparison = new PolicyComparison(

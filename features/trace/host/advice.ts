@@ -51,10 +51,27 @@ function denyingSides(result: Trace): Direction[] {
 
 /** Returns the result with a line in `advice` for each denying side that one more entry in its label would allow. */
 export function withAdvice(connection: TracedConnection, result: Trace): Trace {
+  const separation = result.otherCluster ? undefined : separationAdvice(connection);
+  if (separation !== undefined) return { ...result, advice: separation };
   const sides = denyingSides(result).flatMap((side) => sideAdvice(connection, side, result) ?? []);
   if (sides.length === 0) return result;
   const alsoOpens = [...new Set(sides.flatMap((each) => each.alsoOpens))];
   return { ...result, advice: sides.map(({ line }) => line), ...(alsoOpens.length > 0 && { alsoOpens }) };
+}
+
+/** Returns the advice for two containers that a bridge separates. It replaces that of both sides, since no entry helps. */
+function separationAdvice({ context, query, names }: TracedConnection): string[] | undefined {
+  if (query.client !== undefined || query.side !== undefined) return undefined;
+  const from = labelValues(query.source, NETWORK_LABEL);
+  const to = query.destinationNetwork
+    ? [query.destinationNetwork]
+    : labelValues(query.destination, NETWORK_LABEL);
+  if (from.length === 0 || to.length === 0 || to.some((network) => from.includes(network))) return undefined;
+  if (![from, to].some((networks) => networks.every((each) => context.isBridge?.(each)))) return undefined;
+  return [
+    `Warning: Docker separates the networks ${from.join(', ')} and ${to.join(', ')}, so expect this connection to fail whatever the rules allow.`,
+    `To connect the containers, run this and trace again: docker network connect ${to[0]} ${names.source ?? 'SOURCE'}`,
+  ];
 }
 
 /** Adds a warning if both sides deny, but only one has advice. Call it on the final result, which has both sides. */
