@@ -2006,6 +2006,8 @@ components:
         service: { type: string, description: Empty if it has none }
         networks: { type: array, items: { type: string }, description: Its networks of all drivers }
         isOnWeir: { type: boolean, description: Whether rules apply to an interface of its own }
+        isOnBridge: { type: boolean, description: Present if rules apply to it on one of Docker's bridges }
+        startedAt: { type: string, description: 'With `isOnBridge`: the time of its last start, if known' }
         cutOff: { type: string, description: Why weir keeps it off its bridges }
         advice:
           type: array

@@ -233,6 +233,10 @@ export interface ListedContainer {
   networks: string[];
   /** Whether rules apply to an interface of its own */
   isOnWeir: boolean;
+  /** Present if rules apply to it on one of Docker's bridges */
+  isOnBridge?: boolean;
+  /** With `isOnBridge`: the time of its last start, if known */
+  startedAt?: string;
   /** Why weir keeps it off its bridges */
   cutOff?: string;
   /** What has no effect on its bridges, each with the remedy */

@@ -27,6 +27,7 @@ export const DROP_DNS_NAME = 222;
  * A rule allows a DNS name, but one of weir's limits keeps its address from being allowed. Only the agent reports this.
  */
 export const DROP_NAME_LIMIT = 223;
+export const DROP_NOT_ROUTABLE = 239;
 /** The host firewall's reasons: `DENIED` if no rule allows the packet, `DENY` if a deny rule matches. */
 export const DROP_HOST_POLICY_DENIED = 242;
 export const DROP_HOST_POLICY_DENY = 243;

@@ -27,6 +27,7 @@ export interface ContainerFile {
   isRunning: boolean;
   /** The ID of its main process; 0 unless it runs. */
   pid: number;
+  startedAt?: string | undefined;
   /** The exposed ports, such as "80/tcp". */
   exposed: string[];
   /** Whether its process has ended, which dockerd does not store until the container has left its networks. */
@@ -65,7 +66,7 @@ interface Content {
   ImageManifest?: { digest?: string } | null;
   Driver: string;
   /** `Pid` is 0 if the container is created, stopped, or waiting for a restart. */
-  State: { Pid: number; FinishedAt: string; Health?: object | null; Error?: string };
+  State: { Pid: number; StartedAt?: string; FinishedAt: string; Health?: object | null; Error?: string };
   HasBeenStartedBefore?: boolean;
   Config: {
     Hostname?: string;
@@ -129,6 +130,7 @@ export function readContainerFile(folder: string, id: string): ContainerFile {
     storage: content.Driver,
     isRunning: content.State.Pid !== 0,
     pid: content.State.Pid,
+    startedAt: content.State.StartedAt,
     exposed: Object.keys(content.Config.ExposedPorts ?? {}),
     hasEnded: content.State.Pid !== 0 && !existsSync(`/proc/${content.State.Pid}`),
     restartError: parseRestartError(content),

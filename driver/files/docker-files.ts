@@ -177,6 +177,11 @@ export class DockerFiles {
     return this.#file(containerId)?.hasEnded ?? false;
   }
 
+  /** Returns the time of a container's last start; undefined if it is not known. */
+  startTime(containerId: string): string | undefined {
+    return this.#file(containerId)?.startedAt;
+  }
+
   #file(containerId: string): ContainerFile | undefined {
     const folder = this.#options.folder()?.path;
     if (folder === undefined) return undefined;

@@ -29,7 +29,7 @@ export function listedSelector({ project, service, name }: api.ListedContainer):
 const withReasons = (name: string, reasons: readonly { message: string }[]): string =>
   `${name} (${reasons.map(({ message }) => message).join(', ')})`;
 
-function shortList(texts: readonly string[]): string {
+export function shortList(texts: readonly string[]): string {
   const all = [...new Set(texts)];
   return (
     all.slice(0, MAX_NAMED).join(', ') + (all.length > MAX_NAMED ? ` and ${all.length - MAX_NAMED} more` : '')

@@ -7,6 +7,7 @@ import { networkLabel } from '../../base/identity/index.ts';
 import { type Named, namedBy } from '../../observe/index.ts';
 import { splitItem } from '../../policy/index.ts';
 import { type Seen, serviceId } from '../suggest/index.ts';
+import { bridgeNotes } from './bridge-notes.ts';
 import { INTERNET, isDnsEntry, isInternet, NOTHING } from './entries.ts';
 import { gapNotes, listedSelector } from './gaps.ts';
 import { learn } from './learn.ts';
@@ -189,7 +190,7 @@ function* enforce(
   view: PolicyView,
   { targets, known }: { targets: readonly Selector[]; known: readonly Known[] },
   { sinceSeconds, only }: Partial<api.ProtectionRequest>,
-  { now, seen, pings }: Facts,
+  { now, seen, pings, listed }: Facts,
 ): Steps<Plan> {
   const { scopes: former, lines } = view.protection;
   const starts = new Map<Scope | undefined, number>();
@@ -215,7 +216,12 @@ function* enforce(
   );
   return {
     scopes,
-    notes: [...added.notes, ...learned.notes, ...(added.lines.some(isChecked) ? [NAME_NOTE] : [])],
+    notes: [
+      ...added.notes,
+      ...learned.notes,
+      ...(added.lines.some(isChecked) ? [NAME_NOTE] : []),
+      ...bridgeNotes(listed, added.lines, former),
+    ],
     protection: { scopes: all, lines: [...lines, ...added.lines] },
   };
 }

@@ -4,6 +4,9 @@ import { type PortFacts, portsWithHiddenClients } from './ports.ts';
 import type { Workload } from './workloads.ts';
 
 export const BRIDGES_OFF = 'rules do not hold on bridges; run `weir bridges on`';
+/** A weir network drops these packets too (bpf/lib/router/router.h). */
+export const NOT_ROUTABLE =
+  'packets through a router container were dropped, because rules on requests or DNS names cannot hold there, even after `weir adopt`; use rules on addresses and ports, or route through the gateway';
 
 export function findAdvice(workload: Workload, facts: PortFacts & { areBridgesOn: boolean }): string[] {
   if (!workload.networks.some(({ isBridge }) => isBridge)) return [];
@@ -12,7 +15,7 @@ export function findAdvice(workload: Workload, facts: PortFacts & { areBridgesOn
     ...driverAdvice(workload.labels, workload.endpoints),
     ...portsWithHiddenClients(workload, facts).map(
       ({ port, clients }) =>
-        `at port ${port}, Docker can hide ${clients.join(', ')}, which is then denied as world; ${clients.includes('host') ? 'publish it on 127.0.0.1, or ' : ''}run \`weir adopt\``,
+        `the rules of port ${port} allow ${clients.join(', ')}, but Docker can hide the address of such a client, and weir then denies it; ${clients.includes('host') ? 'publish the port on 127.0.0.1, or ' : ''}run \`weir adopt\``,
     ),
   ];
 }

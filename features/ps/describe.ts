@@ -13,6 +13,7 @@ export interface Facts extends HostFacts, PortFacts {
   /** The names that `weir cut` has a rule for. */
   cuts: readonly string[];
   isLearning: IsLearning;
+  startTime: (containerId: string) => string | undefined;
 }
 
 type State = Omit<api.ContainerDirection, 'denials'>;
@@ -35,6 +36,7 @@ export function describeContainer(workload: Workload, facts: Facts): api.ListedC
     service: endpoints[0]?.service ?? labels['com.docker.compose.service'] ?? '',
     networks: networks.map((network) => network.name),
     isOnWeir: endpoints.length > 0,
+    ...bridgeFields(workload, facts),
     ...(owner !== undefined && { networkOf: owner }),
     ...(cutOff !== undefined && { cutOff }),
     ...(advice.length > 0 && { advice }),
@@ -43,6 +45,15 @@ export function describeContainer(workload: Workload, facts: Facts): api.ListedC
     egress: describe('egress'),
     ports: listPorts(workload, facts).map((port) => (isUnreachable ? { ...port, openTo: [] } : port)),
   };
+}
+
+function bridgeFields(
+  { id, endpoints }: Workload,
+  facts: Facts,
+): Pick<api.ListedContainer, 'isOnBridge' | 'startedAt'> {
+  if (!endpoints.some(({ port }) => port)) return {};
+  const startedAt = facts.startTime(id);
+  return { isOnBridge: true, ...(startedAt && { startedAt }) };
 }
 
 /** Returns the state that the rules give. Of several interfaces, the most open one counts. */

@@ -63,6 +63,7 @@ export const psSubsystem = defineSubsystem({
           .list()
           .filter(({ hostPorts, floating }) => hostPorts.length > 0 || floating !== undefined),
         firewall: describePort(hostFirewall),
+        startTime: (id) => inputs.files.startTime(id),
         cuts: cutNames(policy.rules),
         isLearning: isLearning.value ?? (() => false),
       };

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type api, isSensitivePath } from '../../base/core/index.ts';
+import { type api, DROP_NOT_ROUTABLE, DROP_POLICY_DENIED, isSensitivePath } from '../../base/core/index.ts';
 import type { ConnectedContainer, Privileges } from '../../driver/index.ts';
 import type { EndpointView } from '../../network/endpoint/index.ts';
 import { compile, DeclaredRules, PEER_DNS, resolve, type Rule } from '../../policy/index.ts';
@@ -17,6 +17,7 @@ interface Case {
   guests?: Partial<ConnectedContainer>[];
   endpoint?: Partial<EndpointView>;
   privileges?: Privileges;
+  reasonCode?: number;
   facts?: Partial<Facts>;
   sources?: Partial<PsSources>;
 }
@@ -71,6 +72,7 @@ function verdictsFor(labels: string[], rule: Case['rule']): Verdicts {
 function list({
   labels: own = ['ingress=host:80', 'egress=host:80'],
   guests = [],
+  reasonCode = DROP_POLICY_DENIED,
   ...given
 }: Case): Promise<api.ContainerList> {
   const labels = ['weir:network=shop', ...own.map((label) => `container:weir.${label}`)];
@@ -90,7 +92,9 @@ function list({
     hasDocker: () => true,
     files: { privilegesOf: () => given.privileges ?? {} },
     endpoints: { list: () => [{ ...endpoint, ports: [PORT], ...given.endpoint } as EndpointView] },
-    history: { deniedCounts: async () => [{ client: 'container\nweb', server: 'host\na', count: 2 }] },
+    history: {
+      deniedCounts: async () => [{ client: 'container\nweb', server: 'host\na', reasonCode, count: 2 }],
+    },
     readFacts: () => ({
       node: 'a',
       mode: 'default',
@@ -104,6 +108,7 @@ function list({
       verdicts: verdictsFor(labels, given.rule),
       services: [],
       firewall: () => ({ openTo: ['all'], except: [] }),
+      startTime: () => '2026-03-01T00:00:00Z',
       cuts: [],
       isLearning: () => false,
       ...given.facts,
@@ -129,12 +134,20 @@ test('a public port on a bridge names the remedy for the clients that Docker hid
   assert.deepEqual(found.containers[0]!.ports[0]!.openTo, ['host']);
   assert.match(
     listText(found, false),
-    /^web: at port 8080, .*2001:db8::\/32, host.*127.0.0.1, or run `weir adopt`$/m,
+    /^web: the rules of port 8080 allow .*2001:db8::\/32, host.*127.0.0.1, or run `weir adopt`$/m,
   );
   assert.equal(
     (await list({ ...ON_BRIDGE, labels: ['ingress=host:80, world:80'] })).containers[0]!.advice,
     undefined,
   );
+});
+
+test('only a container on a bridge has its start, and advice after drops at a router', async () => {
+  const dropped = { labels: [], reasonCode: DROP_NOT_ROUTABLE };
+  const [bridged] = (await list({ ...ON_BRIDGE, ...dropped })).containers;
+  assert.match(`${bridged?.startedAt} ${bridged?.advice?.join()}`, /^2026.* router container.*weir adopt/);
+  const [native] = (await list(dropped)).containers;
+  assert.deepEqual([native?.startedAt, native?.advice], [undefined, undefined]);
 });
 
 const STATES: [condition: string, given: Case, expected: string][] = [

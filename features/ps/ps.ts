@@ -1,10 +1,11 @@
 /** Collects the containers of all hosts, and adds their denials, which the host at either end may have counted. */
-import { type api, describeError } from '../../base/core/index.ts';
+import { type api, describeError, DROP_NOT_ROUTABLE } from '../../base/core/index.ts';
 import type { Questions } from '../../cluster/index.ts';
 import type { DockerClient, DockerFiles } from '../../driver/index.ts';
 import type { Endpoints } from '../../network/endpoint/index.ts';
 import { endOfNamed, type History, namedBy } from '../../observe/index.ts';
 import type { Direction } from '../../policy/index.ts';
+import { NOT_ROUTABLE } from './advice.ts';
 import { describeContainer, type Facts } from './describe.ts';
 import { joinWorkloads } from './workloads.ts';
 
@@ -82,6 +83,14 @@ export class Ps {
     for (const { client, server, count } of counts)
       for (const key of [denialKey('egress', client), denialKey('ingress', server)])
         denials[key] = (denials[key] ?? 0) + count;
+    const unroutable = new Set(
+      counts.flatMap(({ client, server, reasonCode }) =>
+        reasonCode === DROP_NOT_ROUTABLE ? [client, server] : [],
+      ),
+    );
+    for (const each of here.containers)
+      if (each.isOnBridge && unroutable.has(here.ends[each.id] ?? ''))
+        (each.advice ??= []).push(NOT_ROUTABLE);
     return { ...here, denials };
   }
 

@@ -222,14 +222,21 @@ export class History {
   }
 
   /** Counts the denied packets and requests of the last `seconds` for each edge. It reads no allowed traffic. */
-  deniedCounts(seconds: number): Promise<{ client: string; server: string; count: number }[]> {
+  deniedCounts(
+    seconds: number,
+  ): Promise<{ client: string; server: string; reasonCode: number; count: number }[]> {
     return this.#lock.run('', async () => {
       const now = this.#options.now();
       const time = now - seconds * 1000;
       return (await this.#denied.since(time, now)).rows.flatMap(([key, totals]) => {
-        const { client, server, verdict } = parseKey(key);
+        const { client, server, verdict, cause } = parseKey(key);
         if (verdict !== 'denied' || totals[Column.lastSeen]! < time) return [];
-        return { client, server, count: totals[Column.drops]! + totals[Column.requests]! };
+        return {
+          client,
+          server,
+          reasonCode: Number.parseInt(cause, 10),
+          count: totals[Column.drops]! + totals[Column.requests]!,
+        };
       });
     });
   }

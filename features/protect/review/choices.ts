@@ -66,6 +66,9 @@ interface Side extends Omit<Line, 'action'>, ListAdvice {
   state: Scope['state'];
 }
 
+const GUESSED_PORT =
+  'a refused lookup shows no port, so 443 is a guess; after allowing it, another port gets its own entry';
+
 const hasFlow = (sighting: Sighting): sighting is OfFlow => sighting.flow !== undefined;
 const lineFor = ({ selector, direction, entry }: Side, action: Line['action']): Line => ({
   selector,
@@ -285,7 +288,8 @@ function allowLines(
     allow.push(lineFor({ ...side, selector, entry: advice.entry }, 'extend'));
     advised.push(advice);
   }
+  const notes = [refusedLookup(flow) && GUESSED_PORT, widthNote(advised)].filter(Boolean);
   return allow.length > 0
-    ? { allow, note: isRefusedByServer(flow) ? '' : widthNote(advised) }
+    ? { allow, note: isRefusedByServer(flow) ? '' : notes.join('; ') }
     : { allow, note: 'no further rule would help; `weir observe --verdict DROPPED` has the reason' };
 }

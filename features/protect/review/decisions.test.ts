@@ -4,9 +4,20 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { DB_OUT, DB_WEB, enforcedSite, manyServers, Site, WEB_API, WEB_DB } from '../site.test-support.ts';
+import { findChoices } from './choices.ts';
 import { EntryFile } from './entry-file.ts';
 
 const DENIAL = 'denied shop/db shop/web 80/tcp';
+
+test('the entry of a refused lookup says that its port is a guess', async () => {
+  const site = await enforcedSite();
+  site.connect('shop/db mq.test 443');
+  const entry = site.protector.entries.list().find(({ server }) => server === 'mq.test')!;
+  const noteWith = (more: object) =>
+    findChoices(site.protector.view(), { ...entry, flow: { ...entry.flow!, ...more } }).note ?? '';
+  assert.match(noteWith({ dnsName: 'mq.test' }), /443 is a guess/);
+  assert.doesNotMatch(noteWith({}), /guess/);
+});
 
 test('a denial is listed and announced once, with its first and last time on all hosts', async () => {
   const [site, other] = [await enforcedSite(), await enforcedSite()];
