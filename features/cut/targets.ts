@@ -57,8 +57,8 @@ function mayBeOnWeir({ isOnWeir, egress, cutOff }: api.ListedContainer): boolean
 }
 
 /**
- * @error CUT_REFUSED `weir cut` has got a container without an interface of its own on a weir network, so no rule can
- * apply to it. Nothing was changed. If it uses the network of another container, cut that one. If it is on a
+ * @error CUT_REFUSED `weir cut` has got a container without an interface of its own to which rules
+ * apply. Nothing was changed. If it uses the network of another container, cut that one. If it is on a
  * bridge, run `weir bridges on` first. Otherwise stop it.
  */
 function refusal({ name, networkOf, advice }: api.ListedContainer): UserError {

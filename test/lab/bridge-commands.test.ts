@@ -69,8 +69,10 @@ test('a client that Docker hides is learned and reviewed as world, and a cut hol
   await entryId(host, 'new world shop/web 80/tcp');
   assert.match(
     await host.weir('protect', 'shop', '--enforce', '--yes'),
-    /shop\/web +ingress +world:80\/tcp\n +egress +db@shop:80/,
+    /shop\/web +ingress +world:80\/tcp\n +egress +db@shop:80[^]*Note: shop-web-1 \(world:80.*127.0.0.1/,
   );
+  const { containers } = await host.weirJson<api.ContainerList>('ps');
+  assert.ok(Date.parse(containers.find(({ name }) => name === WEB)?.startedAt ?? '') > 0);
   assert.ok(await isDenied(host, WEB, db, 81));
   assert.equal((await statusOf(host)).components['protect']!.state, 'ok');
   await assert.rejects(fromHost(host, 8081));
@@ -85,7 +87,10 @@ test('without the agent, status names who waits, and release lets only these pas
   await host.docker('restart', '-t', '0', DB);
   await idle(host, `--name late --network ${network} -l weir.egress=none`);
   await assert.rejects(host.weir('status'), /no network: late, shop-db-1 .*weir bridges release/);
-  assert.match(await host.weir('bridges', 'release'), /^Released late, shop-db-1\./);
+  assert.match(
+    await host.weir('bridges', 'release'),
+    /^Released late, shop-db-1\.[^]*loses them[^]*reserved/,
+  );
   assert.doesNotMatch(await host.weir('firewall-table', 'load'), /wait for the agent/);
   await fetches(host, 'late', free);
   assert.equal(await reaches(host, WEB, free), false);

@@ -49,7 +49,10 @@ async function release(client: Client, bpffs: string): Promise<Released> {
 function releaseText({ hadGate, released }: Released): string {
   if (!hadGate) return 'No container waits for the agent.\n';
   const names = released.length > 0 ? `Released ${printable(released.join(', '))}. ` : '';
-  return `${names}Until the agent starts, new containers on bridges have no rules. The others keep theirs.\nRepeat this command after restarting or replacing one of the others.\n`;
+  return `${names}Until the agent starts, new containers on bridges have no rules.
+The others keep their rules while they run. One that restarts or is replaced loses them until the agent is back.
+Repeat this command after that: its former address stays reserved, so the container that gets it cannot connect.
+`;
 }
 
 export function addBridges(program: Command, context: Context): void {

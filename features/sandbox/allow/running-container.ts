@@ -54,7 +54,7 @@ export function runningContainer(parts: Sources, id: string): RunningContainer {
   if (found === undefined || sandbox === undefined)
     throw new UserError(
       'ENDPOINT_NOT_FOUND',
-      `no container ${JSON.stringify(id)} runs on a weir network of this host`,
+      `no container ${JSON.stringify(id)} runs on this host where rules hold`,
       {
         hint: 'write its name or ID, as "docker ps" shows it',
       },
