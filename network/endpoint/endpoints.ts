@@ -12,8 +12,9 @@
  * endpoints of web get a new identity with the label `weir:network=back`. If weir cannot learn a new container's labels
  * in time, the container starts with the placeholder identity `init`, and `resolve` sets the real one later.
  */
-import { BugError, describeError, KeyedLock, Listeners, type Log, UserError } from '../../base/core/index.ts';
+import { BugError, KeyedLock, Listeners, type Log, UserError } from '../../base/core/index.ts';
 import type { Attachment } from '../datapath/index.ts';
+import { ContainerFinder } from './container-finder.ts';
 import { ContainerRoutes, type FamilyRouting } from './container-routes.ts';
 import type {
   Container,
@@ -85,6 +86,7 @@ export class Endpoints {
   readonly #table: EndpointTable;
   readonly #sandboxes: Sandboxes;
   readonly #routes: ContainerRoutes;
+  readonly #finder: ContainerFinder;
   readonly #steps: Steps;
   readonly #ports: PublishedPorts;
   readonly #services: ServiceMembership;
@@ -97,6 +99,7 @@ export class Endpoints {
     this.#table = new EndpointTable(options);
     this.#sandboxes = new Sandboxes(options, this.#table);
     this.#routes = new ContainerRoutes(options);
+    this.#finder = new ContainerFinder(options, this.#table, (id, name) => this.setNetworkName(id, name));
     this.#steps = new Steps(options.log);
     const persist = (endpoint: Endpoint): Promise<unknown> => this.#table.persist(endpoint);
     this.#ports = new PublishedPorts({ datapath: options.datapath, steps: this.#steps, persist });
@@ -407,7 +410,7 @@ export class Endpoints {
 
   async #enterSandbox(endpoint: Endpoint, sandbox: string, container?: Container): Promise<void> {
     if (container !== undefined) this.#table.setContainer(endpoint, container);
-    await this.#identify(endpoint, sandbox);
+    await this.#finder.identify(endpoint, sandbox);
     const [conflict] = this.#options.networks.nameConflicts(endpoint.networkId);
     if (conflict !== undefined) throw conflict;
     await this.#steps.withRollback(
@@ -449,42 +452,6 @@ export class Endpoints {
     await this.#updateRoutes(sandbox);
     await this.#options.identities.release(endpoint.key);
     await this.#table.persist(endpoint);
-  }
-
-  /** Sets the container of an endpoint. It is already known if the container has joined another network before. */
-  async #identify(endpoint: Endpoint, sandbox: string): Promise<void> {
-    const siblings = this.#table.members(sandbox);
-    const container = siblings.find((member) => member.container !== undefined)?.container;
-    if (container !== undefined) this.#table.setContainer(endpoint, container);
-    // The runtime is queried only once per container, for its first network.
-    else if (siblings.length > 0) return;
-    const isNamed = this.#options.networks.get(endpoint.networkId).name !== undefined;
-    const found = await this.#lookUp(endpoint, sandbox, isNamed);
-    if (found !== undefined) this.#table.setContainer(endpoint, found);
-  }
-
-  /**
-   * Returns the container, or undefined if it is not found in time. A query to the runtime also sets the network's
-   * name. `isNamed` says that weir knows that name already.
-   * @error LABELS_UNKNOWN A container does not start, because weir cannot read its labels, and so does not know which
-   * rules apply to it. The message has the cause. For containerd, Podman and Nomad, see [where weir reads the
-   * labels](cni.md). With Docker, this happens to a `pre_start` hook of Compose if weir does not find the container of
-   * the hook's service, whose rules the hook needs. Run such a hook with `docker compose up`.
-   */
-  async #lookUp(endpoint: Endpoint, sandbox: string, isNamed: boolean): Promise<Container | undefined> {
-    const { runtime, log } = this.#options;
-    const container = endpoint.container ?? (await runtime.containerIn(sandbox));
-    if (container !== undefined && isNamed) return container;
-    try {
-      const facts = await runtime.identify(endpoint.networkId, endpoint.key);
-      await this.setNetworkName(endpoint.networkId, facts.networkName);
-      return facts.container;
-    } catch (error) {
-      if (error instanceof UserError && error.code === 'LABELS_UNKNOWN') throw error;
-      const reason = describeError(error);
-      log.warn('container starts without identity', { endpoint: endpoint.key.slice(0, 12), reason });
-      return container;
-    }
   }
 
   /**
