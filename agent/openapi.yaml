@@ -1938,8 +1938,10 @@ components:
           {
             type: array,
             items: { type: string },
-            description: Its labels and the imported rules that select it,
+            description: 'Its labels, the options of its networks, and the imported rules that select it',
           }
+        mayReset:
+          { type: boolean, description: Whether rules on domains or requests may reset its open connections }
         refusal: { type: string, description: Why it is cut off while the rules are on }
     Bridges:
       type: object

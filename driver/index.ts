@@ -32,3 +32,4 @@ export { dockerStatus } from './status.ts';
 export { NetworkCommands, driverName } from './network-routes.ts';
 export { unprotected } from './subsystems/client.ts';
 export { dependentProjects } from './dependent-projects.ts';
+export { checkEndpointOptions } from './plugin/options.ts';

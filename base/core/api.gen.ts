@@ -179,8 +179,10 @@ export interface BridgedContainer {
   project: string;
   /** Empty if it has none */
   service: string;
-  /** Its labels and the imported rules that select it */
+  /** Its labels, the options of its networks, and the imported rules that select it */
   rules: string[];
+  /** Whether rules on domains or requests may reset its open connections */
+  mayReset?: boolean;
   /** Why it is cut off while the rules are on */
   refusal?: string;
 }

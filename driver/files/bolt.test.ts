@@ -48,7 +48,14 @@ test("lists Docker's bridges with the endpoints that have joined a network names
     bridges,
     endpoints: [build, web, ...others],
   } = database(context).read();
-  const bridge = { id: 'n1', name: 'shop', device: 'br-n1', internal: false, prefixes: ['172.18.0.1/16'] };
+  const bridge = {
+    id: 'n1',
+    name: 'shop',
+    device: 'br-n1',
+    options: {},
+    internal: false,
+    prefixes: ['172.18.0.1/16'],
+  };
   assert.deepEqual([bridges, others], [[bridge], []]);
   assert.deepEqual([build?.name, build?.containerId, build?.ports], ['build', undefined, []]);
   assert.deepEqual(web, {
@@ -58,6 +65,7 @@ test("lists Docker's bridges with the endpoints that have joined a network names
     addresses: { ipv4: '172.18.0.2' },
     mac: '02:00:00:00:00:02',
     peerName: 'veth0',
+    options: {},
     sandbox: '1'.repeat(12),
     containerId: 'c'.repeat(64),
     ports: [{ protocol: 6, hostAddress: '0.0.0.0', hostPort: 8080, address: '172.18.0.2', port: 80 }],

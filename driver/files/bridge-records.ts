@@ -3,6 +3,7 @@
  * pair before that container's command runs, and also while dockerd starts. Docker's API and its events do neither.
  */
 import { join } from 'node:path';
+import { isOwnOption } from '../../network/endpoint/index.ts';
 import { readBucket } from './bolt.ts';
 import { DATABASE } from './sandbox-record.ts';
 
@@ -15,6 +16,8 @@ export interface DockerBridge {
   internal: boolean;
   /** The addresses of the gateway with their prefix lengths, such as "172.17.0.1/16". */
   prefixes: string[];
+  /** The network's `weir.…` options, which Docker stores but ignores. */
+  options: Record<string, string>;
 }
 
 export interface DockerPort {
@@ -39,6 +42,8 @@ export interface BridgeEndpoint {
   /** Usually the name of its container. */
   name: string;
   ports: DockerPort[];
+  /** The endpoint's `weir.…` options. */
+  options: Record<string, string>;
 }
 
 export interface BridgeRecords {
@@ -50,8 +55,8 @@ export interface BridgeRecords {
 /** The parts of each kind of record that weir reads. */
 interface Stored {
   bridge: { ID: string; BridgeName: string; Internal: boolean; AddressIPv4?: string; AddressIPv6?: string };
-  network: { name: string };
-  endpoint: { name: string; sandbox: string };
+  network: { name: string; generic?: { [DRIVER_OPTIONS]?: object | null } | null };
+  endpoint: { name: string; sandbox: string; generic?: object | null };
   sandbox: { Cid: string };
   'bridge-endpoint': {
     id: string;
@@ -64,6 +69,7 @@ interface Stored {
   };
 }
 
+const DRIVER_OPTIONS = 'com.docker.network.generic';
 const PREFIX = 'docker/network/v1.0/';
 /** Each value begins with a number that changes when it is written. */
 const VERSION_BYTES = 8;
@@ -79,6 +85,10 @@ function toAddresses({ Addr, Addrv6 }: Stored['bridge-endpoint']): BridgeEndpoin
     ...(isPrefix(Addr) && { ipv4: Addr.split('/')[0]! }),
     ...(isPrefix(Addrv6) && { ipv6: Addrv6.split('/')[0]! }),
   };
+}
+
+function ownOptions(all: object | null | undefined): Record<string, string> {
+  return Object.fromEntries(Object.entries(all ?? {}).filter(([name]) => isOwnOption(name)));
 }
 
 function toPorts({ PortMapping }: Stored['bridge-endpoint']): DockerPort[] {
@@ -114,6 +124,7 @@ export class BridgeDatabase {
       device: stored.BridgeName,
       internal: stored.Internal,
       prefixes: [stored.AddressIPv4, stored.AddressIPv6].filter(isPrefix),
+      options: ownOptions(this.#get('network', stored.ID)?.generic?.[DRIVER_OPTIONS]),
     }));
     const byId = new Map(bridges.map((bridge) => [bridge.id, bridge]));
     const endpoints = this.#all('bridge-endpoint').flatMap(
@@ -139,6 +150,7 @@ export class BridgeDatabase {
       containerId: CONTAINER_ID.test(sandbox.Cid) ? sandbox.Cid : undefined,
       name: endpoint.name,
       ports: toPorts(stored),
+      options: ownOptions(endpoint.generic),
     };
   }
 

@@ -7,6 +7,7 @@ import type { Waiting } from './containers.ts';
 import { DockerState } from './docker-state.ts';
 import { driverAdvice } from './driver-labels.ts';
 import { Gate } from './gate.ts';
+import { optionAdvice } from './options.ts';
 import { requireOnHost, requireSupport } from './requirements.ts';
 import { BridgeWatch, type WatchSources } from './watch.ts';
 
@@ -118,6 +119,7 @@ export class Bridges {
       .flatMap(({ id, name, labels }) =>
         driverAdvice(labels, endpoints.ofContainer(id)).map((text) => `${name}: ${text}`),
       );
+    advice.push(...this.#sources.networks.bridges().flatMap(optionAdvice));
     const { queryFailure } = this.#watch.gate;
     if (queryFailure !== undefined) advice.push(`${EARLY_QUERIES} (${queryFailure})`);
     if (advice.length > 0) return { state: 'warning', message: [...new Set(advice)].join('; ') };

@@ -5,7 +5,7 @@ import { addBridges } from './cli.ts';
 import { requireOnHost, requireRecords } from './requirements.ts';
 
 const { fakeAgent } = withCommands(addBridges);
-const WEB = { name: 'web', project: '', service: '', rules: ['label weir.egress=none'] };
+const WEB = { name: 'web', project: '', service: '', rules: ['label weir.egress=mq.test'], mayReset: true };
 
 function agentWith(preview: object): Promise<FakeAgent> {
   return fakeAgent({
@@ -18,7 +18,8 @@ test('on and off list the rules, and change nothing without a yes', async () => 
   for (const [state, choice] of Object.entries({ on: 'off', off: 'on' })) {
     await using agent = await agentWith({ state });
     const { code, err } = await agent.weir(`bridges ${choice}`);
-    assert.match(err, /web +label weir.egress=none\n.*blocked domains of ads/);
+    assert.match(err, /web +label weir.egress=mq.test\n.*blocked domains of ads/);
+    assert.equal(/are reset.*: web/.test(err), choice === 'on');
     assert.deepEqual([code, agent.requests.length], [2, 1]);
     assert.equal(JSON.parse((await agent.weir(`bridges ${choice} --yes -o json`)).out).containers, 1);
   }

@@ -26,7 +26,15 @@ import {
   type Datapath,
   type DockerSettings,
 } from '../../network/datapath/index.ts';
-import type { Endpoints, Networks, Runtime } from '../../network/endpoint/index.ts';
+import {
+  type Container,
+  type Endpoints,
+  namesNetwork,
+  type Networks,
+  type PolicyLabels,
+  type Runtime,
+} from '../../network/endpoint/index.ts';
+import { checkedOptions } from './options.ts';
 import type { FoundPort, HostPorts } from './ports.ts';
 
 const EXEC_ROOT = '/var/run/docker';
@@ -37,6 +45,7 @@ export interface ContainerSources {
   datapath: Datapath;
   endpoints: Endpoints;
   networks: Networks;
+  policyLabels: PolicyLabels;
   runtime: Runtime;
   dockerd: DockerSettings;
   onStarting: Listeners;
@@ -128,7 +137,7 @@ export class BridgedContainers {
     for (const sandbox of due.keys().filter((each) => !this.#joining.has(each)))
       this.#joining.set(
         sandbox,
-        this.#connect(due.get(sandbox)).finally(() => this.#joining.delete(sandbox)),
+        this.#connect(due.get(sandbox), records?.bridges ?? []).finally(() => this.#joining.delete(sandbox)),
       );
   }
 
@@ -179,10 +188,13 @@ export class BridgedContainers {
   }
 
   /** Connects the new ports of one container. They are admitted together, when its identity has all their networks. */
-  async #connect(ports: readonly Identified[]): Promise<void> {
+  async #connect(ports: readonly Identified[], bridges: readonly DockerBridge[]): Promise<void> {
     const { datapath } = this.#sources;
     try {
-      for (const each of ports) if (each.endpoint.containerId !== undefined) await this.#join(each);
+      let container: Container | undefined;
+      for (const each of ports)
+        if (each.endpoint.containerId !== undefined) container = await this.#join(each);
+      if (container !== undefined && this.#lacksOptions(container, bridges)) return;
       await this.#prepare();
       for (const { port, endpoint } of ports) {
         // A step of a build has no labels, and passes without the programs.
@@ -199,15 +211,30 @@ export class BridgedContainers {
     }
   }
 
-  async #join({ port, endpoint }: Identified): Promise<void> {
-    const { endpoints, networks, runtime } = this.#sources;
+  /**
+   * Whether a container has yet to join a bridge with weir's options. Their rules restrict all its ports, which Docker
+   * creates one after the other.
+   */
+  #lacksOptions({ id: containerId, networks }: Container, bridges: readonly DockerBridge[]): boolean {
+    const joined = new Set(
+      this.#sources.endpoints.ofContainer(containerId).map(({ networkId }) => networkId),
+    );
+    return bridges
+      .filter(({ id, options }) => !joined.has(id) && Object.keys(options).length > 0)
+      .some((bridge) => networks.some((text) => namesNetwork(text, bridge)));
+  }
+
+  async #join({ port, endpoint }: Identified): Promise<Container> {
+    const { endpoints, networks, policyLabels, runtime } = this.#sources;
     const { id: endpointId, bridge, addresses, mac } = endpoint;
     const [networkId, sandbox] = [bridge.id, this.#sandboxOf(endpoint)];
     const container =
       (await runtime.containerIn(sandbox)) ?? (await runtime.identify(networkId, endpointId)).container;
-    await networks.addBridge(toNetwork(bridge));
+    const { policy, ignored } = await checkedOptions(endpoint, policyLabels);
+    await networks.addBridge({ ...toNetwork(bridge), policy, ignored });
     await endpoints.create({ networkId, endpointId, addresses, mac, port });
     await endpoints.join({ networkId, endpointId, sandbox, container });
+    return container;
   }
 
   async #refuse(ports: readonly Identified[], reason: string): Promise<void> {

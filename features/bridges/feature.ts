@@ -61,6 +61,7 @@ export const bridgesSubsystem = defineSubsystem({
     runtimeSubsystem,
     trafficSubsystem,
     endpointsSubsystem,
+    policyLabelsSubsystem,
     dockerDnsSubsystem,
   ],
   open: (inputs) => {

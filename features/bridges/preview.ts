@@ -3,11 +3,28 @@ import { type api, CONTAINER_LABELS, describeError, Groups } from '../../base/co
 import { LabelFilter, NAME_LABEL, networkLabel } from '../../base/identity/index.ts';
 import type { BridgeEndpoint, DockerFiles } from '../../driver/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
-import type { Container, Guests, PolicyLabels, Runtime } from '../../network/endpoint/index.ts';
+import {
+  type Container,
+  guestLabels,
+  type Guests,
+  type PolicyLabels,
+  type Runtime,
+} from '../../network/endpoint/index.ts';
 import type { NetworkConfig } from '../../network/settings.ts';
-import { compile, type CompiledRule, isPolicyKey, isProtectRule, type Rule } from '../../policy/index.ts';
+import {
+  compile,
+  type CompiledRule,
+  inspectLabels,
+  isPolicyKey,
+  isProtectRule,
+  labelledSecrets,
+  type Rule,
+  secretLabels,
+  usedRequestKinds,
+} from '../../policy/index.ts';
 import { DockerState } from './docker-state.ts';
 import { needsDriver } from './driver-labels.ts';
+import { type BridgeOptions, checkedOptions, optionAdvice } from './options.ts';
 
 export interface PreviewSources {
   config: Pick<NetworkConfig, 'labels' | 'policyLabels'>;
@@ -28,19 +45,14 @@ export async function previewContainers(sources: PreviewSources): Promise<api.Br
   const imported = compile(sources.policy.rules).rules.filter((each) => !onlyLearns(each));
   const found: api.BridgedContainer[] = [];
   for (const { id, name, labels } of sources.files.running()) {
-    const [endpoint] = byContainer.get(id);
-    if (endpoint === undefined) continue;
+    if (byContainer.get(id).length === 0) continue;
     const names = {
       name,
       project: labels['com.docker.compose.project'] ?? '',
       service: labels['com.docker.compose.service'] ?? '',
     };
     try {
-      const container = await checkedContainer(sources, endpoint);
-      found.push({
-        ...names,
-        rules: [...labelTexts(sources, container), ...ruleTexts(sources, container, imported)],
-      });
+      found.push({ ...names, ...(await effectsOn(sources, byContainer.get(id), imported)) });
     } catch (error) {
       found.push({ ...names, rules: [], refusal: describeError(error) });
     }
@@ -49,14 +61,43 @@ export async function previewContainers(sources: PreviewSources): Promise<api.Br
 }
 
 /** Rejects if the container could not join. */
-async function checkedContainer(
-  { files, runtime, extensions, policyLabels }: PreviewSources,
-  { id, sandbox, bridge }: BridgeEndpoint,
-): Promise<Container> {
+async function effectsOn(
+  sources: PreviewSources,
+  endpoints: readonly BridgeEndpoint[],
+  imported: readonly CompiledRule[],
+): Promise<Pick<api.BridgedContainer, 'rules' | 'mayReset'>> {
+  const { files, runtime, extensions, policyLabels, guests } = sources;
+  const { id, sandbox, bridge } = endpoints[0]!;
   const container = (await files.containerIn(sandbox)) ?? (await runtime.identify(bridge.id, id)).container;
-  for (const check of extensions.labelChecks) check(container.labels);
-  await policyLabels.checkAhead({ ...container, networkId: bridge.id });
-  return container;
+  const { labels } = container;
+  for (const check of extensions.labelChecks) check(labels);
+  const options = await Promise.all(endpoints.map((each) => checkedOptions(each, policyLabels)));
+  const selecting = rulesSelecting(sources, container, imported);
+  const all = [
+    ...(await policyLabels.checkAhead({ ...container, networkId: bridge.id })),
+    ...policyLabels.rulesOf([
+      ...inspectLabels(labels),
+      ...secretLabels(labelledSecrets(labels)),
+      ...guestLabels(guests.rulesOn(container)),
+    ]),
+    ...options.flatMap(({ rules }) => rules),
+    ...selecting.map(({ rule }) => rule),
+  ];
+  return {
+    rules: [
+      ...labelTexts(sources, container),
+      ...options.flatMap(optionTexts),
+      ...ruleTexts(sources, selecting),
+    ],
+    mayReset: usedRequestKinds(all).size > 0 || !compile(all).names.isEmpty,
+  };
+}
+
+function optionTexts(options: BridgeOptions): string[] {
+  const texts = Object.entries(options.policy).map(
+    ([direction, text]) => `option of network ${options.name} weir.${direction}=${text}`,
+  );
+  return [...texts, ...optionAdvice(options)];
 }
 
 function onlyLearns({ rule, enforces, items }: CompiledRule): boolean {
@@ -81,23 +122,25 @@ function labelTexts({ config, guests }: PreviewSources, container: Container): s
   ];
 }
 
-function ruleTexts(
-  { config, datapath }: PreviewSources,
+function rulesSelecting(
+  { config }: PreviewSources,
   container: Container,
   imported: readonly CompiledRule[],
-): string[] {
+): CompiledRule[] {
   const labels = [
     ...LabelFilter.parse(config.labels).identityLabels(container.labels),
     `${NAME_LABEL}=${container.name}`,
     ...container.networks.map(networkLabel),
   ];
-  const texts = imported
-    .filter(({ subject }) => subject.matchesLabels(labels))
-    .map(({ rule, number }) =>
-      isProtectRule(rule)
-        ? 'rules of weir protect'
-        : `imported rule ${number} ${rule.labels?.join() ?? ''}`.trim(),
-    );
+  return imported.filter(({ subject }) => subject.matchesLabels(labels));
+}
+
+function ruleTexts({ datapath }: PreviewSources, selecting: readonly CompiledRule[]): string[] {
+  const texts = selecting.map(({ rule, number }) =>
+    isProtectRule(rule)
+      ? 'rules of weir protect'
+      : `imported rule ${number} ${rule.labels?.join() ?? ''}`.trim(),
+  );
   return [
     ...new Set(texts),
     ...(datapath.enforcement.context.mode === 'always' ? ['default deny of policy-mode always'] : []),

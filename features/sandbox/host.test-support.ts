@@ -56,7 +56,7 @@ export function labelRules(require: RequestProxy['require'] = () => {}) {
   };
   const policyLabels = new PolicyLabels(
     { policyLabels: 'on', cloudMetadata: 'allow', presets },
-    { find: () => undefined, policyOf: () => ({}) },
+    { findAny: () => undefined, policyOf: () => ({}) },
     silentLog,
     { checksServerNames: true, require },
   );

@@ -46,3 +46,12 @@ test('a bridge and a weir network cannot have the same name, whichever comes fir
     code: 'NETWORK_EXISTS',
   });
 });
+
+test('the rules of a bridge survive a restart, and a bridge of the same name cannot have others', async () => {
+  const host = fakeHost();
+  const bridge = { id: 'b', name: 'shop', internal: false, pools: [], policy: { egress: 'world' } };
+  await host.networks.addBridge(bridge);
+  const { networks } = await restarted(host);
+  assert.deepEqual(networks.policyOf('shop'), bridge.policy);
+  await assert.rejects(networks.addBridge({ ...bridge, id: 'c', policy: { egress: 'none' } }), /other rules/);
+});

@@ -31,7 +31,7 @@ export { OwnNetworks } from './own-networks.ts';
 export { isOfDocker } from './requests.ts';
 export { RuntimeNetworks, type ConfiguredContainers } from './runtime-networks.ts';
 export type { DockerNetworkSpec, NetworkSpecs } from './network-specs.ts';
-export { type Network, Networks } from './networks.ts';
+export { namesNetwork, type Network, Networks } from './networks.ts';
 export { PolicyLabels, type RequestProxy } from './policy-labels.ts';
 export type {
   EndpointAddresses,

@@ -10,7 +10,7 @@
  * a group of its own, and all networks with `weir.isolation=none` share one.
  *
  * While rules hold on Docker's own bridges, those have a name and a network group here too. They are no weir networks, so
- * only `bridges`, `findAny`, `get` and `groupOf` return them.
+ * only `bridges`, `findAny`, `get`, `groupOf` and `policyOf` know them.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -132,11 +132,20 @@ export class Networks {
 
   /** Adds one of Docker's own bridges, unless it is known. Durable when it resolves. Rejects with NETWORK_EXISTS. */
   addBridge(
-    bridge: Pick<Network, 'id' | 'name' | 'internal' | 'pools' | 'gateway4' | 'gateway6'>,
+    bridge: Pick<
+      Network,
+      'id' | 'name' | 'internal' | 'pools' | 'gateway4' | 'gateway6' | 'policy' | 'ignored'
+    >,
   ): Promise<void> {
     return this.#locks.run(bridge.id, async () => {
       requireOtherName(bridge.name, this.list());
       if (this.#bridges.has(bridge.id)) return;
+      if (
+        this.bridges().some(
+          ({ name, policy }) => name === bridge.name && !isDeepStrictEqual(policy, bridge.policy),
+        )
+      )
+        throw new UserError('NETWORK_EXISTS', `another bridge with the name ${bridge.name} has other rules`);
       const network: Network = { ...bridge, group: this.#freeGroup(), isolation: 'network', ports: 'ignore' };
       this.#bridges.set(network.id, network);
       await this.#records.put(BRIDGES + network.id, network).catch((error: unknown) => {
@@ -155,12 +164,10 @@ export class Networks {
     return [...this.#bridges.values()];
   }
 
-  /** Whether rules hold on all these networks. Until a container has started, Docker may name them by their IDs. */
+  /** Whether rules hold on all these networks. */
   hasAll(names: readonly string[]): boolean {
     const known = [...this.list(), ...this.bridges()];
-    return names.every((text) =>
-      known.some(({ id, name }) => name === text || (text.length >= 12 && id.startsWith(text))),
-    );
+    return names.every((text) => known.some((network) => namesNetwork(text, network)));
   }
 
   /** Returns a network on which rules hold: one of weir, or one of `bridges`. */
@@ -286,7 +293,8 @@ export class Networks {
 
   /** Returns the rules in the options of the network with this name. */
   policyOf(name: string): PolicyTexts {
-    return this.list().find((network) => network.name === name && network.policy !== undefined)?.policy ?? {};
+    const all = [...this.list(), ...this.bridges()];
+    return all.find((network) => network.name === name && network.policy !== undefined)?.policy ?? {};
   }
 
   /**
@@ -446,6 +454,11 @@ export class Networks {
     for (let group = COMMON_GROUP + 1; group <= LAST_GROUP; group++) if (!taken.has(group)) return group;
     throw new HostError('NETWORKS_EXHAUSTED', `this host already has ${MAX_NETWORKS} weir networks`);
   }
+}
+
+/** Whether `text` stands for the network. Until a container has started, Docker may name its networks by their IDs. */
+export function namesNetwork(text: string, { id, name }: Pick<Network, 'id' | 'name'>): boolean {
+  return name === text || (text.length >= 12 && id.startsWith(text));
 }
 
 /** Rules know a network by its name, so those for a weir network would also admit the containers of a bridge with its name. */

@@ -9,7 +9,7 @@ const NEXT = { join: async () => {}, leave: async () => {} };
 function policyLabels(): PolicyLabels {
   return new PolicyLabels(
     { policyLabels: 'on', cloudMetadata: 'deny' },
-    { find: () => undefined, policyOf: () => ({}) },
+    { findAny: () => undefined, policyOf: () => ({}) },
     silentLog,
   );
 }

@@ -25,6 +25,7 @@ import {
   checkExemptNames,
   checkOtherKeys,
   checkPolicyLabels,
+  checkPolicyTexts,
   checkSandboxLabels,
   containerNamesIn,
   DeclaredRules,
@@ -88,7 +89,7 @@ export class PolicyLabels {
   readonly #invalidContainers = new Map<string, string>();
   readonly #mistakes = new LabelMistakes();
   readonly #mode: PolicyLabelsMode;
-  readonly #networks: Pick<Networks, 'find' | 'policyOf'>;
+  readonly #networks: Pick<Networks, 'findAny' | 'policyOf'>;
   readonly #declared: DeclaredRules;
   /** The container names that rules use, and that are therefore part of identities. */
   readonly #names = new Set<string>();
@@ -101,7 +102,7 @@ export class PolicyLabels {
 
   constructor(
     { policyLabels: mode, cloudMetadata, namesOfSecret, presets }: PolicyLabelsSettings,
-    networks: Pick<Networks, 'find' | 'policyOf'>,
+    networks: Pick<Networks, 'findAny' | 'policyOf'>,
     log: Log,
     proxy = NO_PROXY,
   ) {
@@ -229,11 +230,24 @@ export class PolicyLabels {
     };
   }
 
-  /** Rejects as the join of such a container would, but records nothing. */
-  async checkAhead(member: RuleSources): Promise<void> {
+  /** Rejects as the join of such a container would, but records nothing. Returns the rules of its lists. */
+  async checkAhead(member: RuleSources): Promise<Rule[]> {
     if (presetsIn(member.labels[POLICY_KEYS.egress] ?? '').length > 0) await this.#presets?.refresh();
     if (this.#mode !== 'off') checkPolicyLabels(member.labels, this.#presets?.current);
-    this.#checkNew(member.labels, this.#rulesOfMember(member));
+    const rules = this.#rulesOfMember(member);
+    this.#checkNew(member.labels, rules);
+    return rules;
+  }
+
+  /** Returns the rules in the options of a network that weir has not created. Rejects if they cannot be enforced. */
+  async checkOptions(network: string, texts: PolicyTexts): Promise<Rule[]> {
+    if (presetsIn(texts.egress ?? '').length > 0) await this.#presets?.refresh();
+    const presets = this.#presets?.current;
+    checkPolicyTexts(texts, 'option', presets);
+    const declared = new DeclaredRules({ mode: this.#mode, presets, optionsOf: () => texts });
+    const rules = declared.of([networkLabel(network)]);
+    this.#proxy.require(rules);
+    return rules;
   }
 
   #checkNew(labels: Member['labels'], rules: readonly Rule[]): void {
@@ -268,7 +282,7 @@ export class PolicyLabels {
   }
 
   #noteMistakes({ key, containerName, labels, imageRules = {}, networkId }: Member): void {
-    const ofNetwork = this.#networks.policyOf(this.#networks.find(networkId)?.name ?? '');
+    const ofNetwork = this.#networks.policyOf(this.#networks.findAny(networkId)?.name ?? '');
     this.#mistakes.set(key, containerName, [readPolicyTexts(labels), imageRules, ofNetwork]);
   }
 
@@ -277,7 +291,7 @@ export class PolicyLabels {
       const value = labels[key];
       return value === undefined ? [] : formatLabel({ source: 'container', key, value });
     });
-    const network = this.#networks.find(networkId)?.name;
+    const network = this.#networks.findAny(networkId)?.name;
     return this.rulesOf([
       ...own,
       ...denyLabels(labels),

@@ -8,6 +8,7 @@ import { compile } from './compile.ts';
 import { addressOf, IMAGE, importLabImage, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost, USER_CHAIN, WEIR } from './host.ts';
+import { serveNames } from './https-sites.ts';
 import { eventually, isLong, lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
 import type { LabNamespace } from './namespace.ts';
@@ -232,6 +233,32 @@ bridges.test(
   },
 );
 
+bridges.test("the rules in a bridge's options hold, and other options are reported", async (host) => {
+  const reports = (text: RegExp) =>
+    eventually(async () => assert.match((await statusOf(host)).components['bridges']?.message ?? '', text));
+  const create = (...options: string[]) =>
+    host.docker('network', 'create', ...options.map((each) => `--opt=weir.${each}`), 'opt');
+  const removeBoth = () => remove(host, 'inner').then(() => host.docker('network', 'rm', 'opt'));
+  await create('egress=web:80', 'ingress=host:81', 'mtu=1400');
+  const inner = await startBridged(host, 'inner', { network: 'opt' });
+  await denied('inner', WORLD);
+  await denied(host, inner);
+  await passes(host, `${inner}:81`);
+  await reports(/^network opt: weir.mtu=1400 cannot work.*weir adopt/);
+  assert.match(JSON.stringify(await callApi(host, '/v1/bridges/preview')), /network opt weir.egress=web:80/);
+  await host.docker('network', 'connect', '--driver-opt', 'weir.egress=none', 'shop', 'inner');
+  await reports(/^inner is cut off: network shop: unknown endpoint option/);
+  await removeBoth();
+  await create('egress=@missing');
+  await host.docker('create', '--name=inner', '--network=shop', IMAGE, 'sleep', '600');
+  await host.docker('network', 'connect', 'opt', 'inner');
+  await host.docker('start', 'inner');
+  await reports(/^inner is cut off: network opt: option weir.egress.*missing/);
+  assert.equal((await waitingPorts(host)).length, 2);
+  assert.match(JSON.stringify(await callApi(host, '/v1/bridges/preview')), /"refusal":"network opt/);
+  await removeBoth();
+});
+
 bridges.test('a step of BuildKit has a network, and other bridges are left alone', async (host) => {
   const build = `printf 'FROM lab\\nRUN ${curl(WORLD).join(' ')}\\n' >/run/Dockerfile; tar -C /run -c Dockerfile |
     curl -sS --unix-socket /run/docker.sock -H content-type:application/x-tar --data-binary @- 'http://docker/build?version=2&t=built'`;
@@ -299,6 +326,35 @@ bridges.test('turning it off leaves the containers as Docker made them', async (
   assert.equal(await host.run(['nft', 'list', 'ruleset', 'bridge']), '');
   assert.deepEqual(await callApi(host, '/v1/endpoints'), []);
 });
+
+bridges.test(
+  'turning it on resets an open connection to a domain, but none that a CIDR allows',
+  async (host) => {
+    using _ = serveNames(host.machine, HOST, () => [WORLD]);
+    for (const port of ['7000', '7001'])
+      outside.background(['busybox', 'nc', '-ll', '-p', port, '-e', 'cat']);
+    const script =
+      'for port in 7000 7001; do while :; do nc mq.test $port -e cat; sleep 0.1; done & done; wait';
+    await start(host, 'reader', {
+      network: 'shop',
+      labels: [`weir.egress=mq.test:7000, ${WORLD}/32:7001`],
+      flags: ['--dns', HOST],
+      command: ['sh', '-c', script],
+    });
+    const clientPorts = async (): Promise<string[]> => {
+      const table = await host.runIn('reader', 'netstat', '-tn');
+      return [7000, 7001].map(
+        (port) => new RegExp(`:(\\d+) +\\S+:${port} +ESTAB`).exec(table)?.[1] ?? assert.fail(table),
+      );
+    };
+    await eventually(clientPorts);
+    const [byName, byCidr] = await clientPorts();
+    assert.match((await host.attemptWeir('bridges', 'on', '--yes')).stderr, /are reset.*: reader$/m);
+    await eventually(async () => assert.notEqual((await clientPorts())[0], byName));
+    assert.equal((await clientPorts())[1], byCidr);
+    await remove(host, 'reader');
+  },
+);
 
 bridges.test(
   'after a power cut, no packet passes before the rules, even if dockerd starts first',

@@ -25,11 +25,17 @@ function effects({ containers, domainLists }: api.BridgesPreview): string[][][] 
   ];
 }
 
+function resetText({ containers }: api.BridgesPreview): string {
+  const names = containers.flatMap(({ name, mayReset }) => (mayReset === true ? printable(name) : []));
+  if (names.length === 0) return '';
+  return `Open connections under rules on domains or requests are reset, so their clients must connect again: ${names.join(', ')}\n`;
+}
+
 function planText(host: api.BridgesPreview, isOn: boolean): string {
   const rows = effects(host);
   const start = `Turn ${isOn ? 'on' : 'off'} the rules on Docker's bridges of ${printable(host.node)}. Nothing restarts`;
   if (rows.length > 0)
-    return `${start}. This ${isOn ? 'begins to apply' : 'ends'}:\n${table(undefined, rows)}`;
+    return `${start}. This ${isOn ? 'begins to apply' : 'ends'}:\n${table(undefined, rows)}${isOn ? resetText(host) : ''}`;
   return host.obstacle === undefined
     ? `${start}, and no running container there has a rule.\n`
     : `${start}.\n`;
