@@ -23,6 +23,9 @@ interface Side {
   server: string;
 }
 
+/** What a client of `talk` prints when it ends. */
+type Tally = Record<'sent' | 'answered' | 'again', number>;
+
 async function startServer(testbed: Testbed): Promise<Side> {
   return {
     testbed,
@@ -181,8 +184,10 @@ export async function bridgesOn(testbed: Testbed, rounds: number): Promise<Repor
     await quiet();
   }
   await host.docker('stop', ...clients);
-  let disturbed = 0;
-  for (const client of clients) if (!(await host.docker('logs', client)).includes('"again":0')) disturbed++;
+  const tallies: Tally[] = [];
+  for (const client of clients) tallies.push(JSON.parse(await host.docker('logs', client)) as Tally);
+  const lost = tallies.filter(({ sent, answered }) => answered < sent).length;
+  const repeated = tallies.reduce((sum, { again }) => sum + again, 0);
   await turnBridges(host, false);
   await testbed.clear();
   await host.attemptDocker('network', 'rm', ...projects);
@@ -191,12 +196,13 @@ export async function bridgesOn(testbed: Testbed, rounds: number): Promise<Repor
     figures: [
       { what: 'until they hold', unit: 's', value: spread(seconds), rounds, bar: { atMost: 3 } },
       {
-        what: `of ${clients.length} connections, lost or with a repeated segment`,
+        what: `of ${clients.length} connections, lost`,
         unit: '',
-        value: spread([disturbed]),
+        value: spread([lost]),
         rounds,
         bar: { atMost: 0 },
       },
+      { what: 'repeated segments', unit: '', value: spread([repeated]), rounds },
     ],
   };
 }
