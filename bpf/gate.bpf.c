@@ -58,7 +58,7 @@ struct sock_common {
 };
 #pragma clang attribute pop
 
-/* The inode of the host's network namespace → the link group of its admitted ports. It has one entry. */
+/* @map inode of the host's network namespace → the link group of admitted ports | agent | until the gate is written */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(max_entries, 1);
@@ -66,7 +66,7 @@ struct {
 	__type(value, __u32);
 } weir_gate_host SEC(".maps");
 
-/* The ports with Docker's names on other bridges than Docker's. */
+/* @map names of ports that look like Docker's, but are on other bridges | agent | until the gate is written */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);

@@ -21,13 +21,13 @@ function word(value: number): Buffer {
  */
 export function attachQueryGate(bpffs: string, admitted: number, exempt: readonly string[]): void {
   requireBpffs(bpffs);
-  using opened = new DisposableStack();
   const object = BpfObject.load(readFileSync(GATE_ELF), { name: 'weir_gate' });
-  opened.defer(() => object.close());
+  using _object = { [Symbol.dispose]: () => object.close() };
   object.map('weir_gate_host').update(word(statSync('/proc/self/ns/net').ino), word(admitted));
   for (const name of exempt)
     object.map('weir_gate_skip').update(Buffer.concat([Buffer.from(name)], NAME_SIZE), word(0));
-  const group = opened.adopt(openCgroupRoot(), closeFd);
+  const group = openCgroupRoot();
+  using _group = { [Symbol.dispose]: () => closeFd(group) };
   attachPinned(object.program('hold_queries'), group, { hook: 'ingress', pin: pinIn(bpffs) });
 }
 

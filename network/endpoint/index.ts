@@ -51,5 +51,4 @@ export { DOCKER_RUNTIME } from './requests.ts';
 export { ExpectedNetworks } from './runtime-networks.ts';
 export { requireMeshSubnets } from './mesh-subnets.ts';
 export { isMountedNamespace } from './mounted-namespace.ts';
-export { isOnWeirNetwork } from './endpoint.ts';
 export { BRIDGED_PREFIX } from './table.ts';

@@ -125,7 +125,7 @@ test("Docker's server forwards nothing for a container that starts while the age
     await host.docker('run', '-d', ...runArguments('direct', { network: 'direct', flags }));
     await Promise.all(['+notcp', '+tcp'].map((way) => hasNoAnswer(host, 'early', way, 'leak.example')));
     assert.equal(await dig(host, 'direct', 'api.example'), SITE, 'only bridges wait');
-    assert.equal(await dig(host, 'web', 'api.example'), SITE);
+    assert.equal(await curl(host, 'web', '-4k', 'https://api.example'), '200 real');
   } finally {
     await host.agent();
   }

@@ -36,7 +36,10 @@ function icmp6Type(frame: Buffer): number {
 /** The host gets only packets whose port is known, because it may be a published one. */
 function mayBeForHost(frame: Buffer): boolean {
   const address = frame.readUInt16BE(12) === 0x86dd ? frame.subarray(38, 54) : frame.subarray(30, 34);
-  return address[0] === 0xfe || CASTS.some(({ host }) => address.equals(ipBytes(host.ip)));
+  return (
+    address[0] === 0xfe ||
+    CASTS.some(({ host, uplink }) => [host, uplink].some(({ ip }) => address.equals(ipBytes(ip))))
+  );
 }
 
 /** Checks frames that have their sender's MAC address. Every second one is for that of db. */
