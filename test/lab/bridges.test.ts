@@ -85,7 +85,8 @@ async function startStream(host: LabHost, name: string): Promise<void> {
   await start(host, name, {
     network: 'shop',
     labels: [`id=${name}`],
-    command: ['talk', 'stream', DB, '5432', '2000'],
+    // talk gives up if the gate drops its first packet.
+    command: ['sh', '-c', `until ping -c1 -W1 ${DB}; do sleep 0.1; done; exec talk stream ${DB} 5432 2000`],
   });
   await eventually(async () => assert.match(await host.runIn(name, 'netstat', '-tn'), /:5432 +ESTABLISHED/));
 }
