@@ -98,9 +98,10 @@ test('a port gets its programs when it is admitted, and never a route', async ()
 });
 
 test("Docker's DNS address is closed only behind a waiting port", () => {
+  // A raw socket gets the ping, and its reply, at that address.
   const reaches = ({ sandbox }: Plugged): boolean => {
     sandbox.ip('link', 'set', 'lo', 'up');
-    return sandbox.run(['busybox', 'ping', '-c1', '-W1', '127.0.0.11']).status === 0;
+    return sandbox.run(['busybox', 'ping', '-c1', '-W1', '-I127.0.0.11', '127.0.0.11']).status === 0;
   };
   attachQueryGate(bpffs.path, ADMITTED, []);
   assert.deepEqual([reaches(open), reaches(shaped)], [true, false]);
