@@ -25,7 +25,9 @@ import { dockerDnsSubsystem } from '../names/feature.ts';
 import type { NetworkConfig } from '../../network/settings.ts';
 import { domainsSubsystem } from '../block/feature.ts';
 import { Bridges } from './bridges.ts';
-import { CHOICE_FILE, releaseBridges } from './choice.ts';
+import { CHOICE_FILE, isChosen, releaseBridges } from './choice.ts';
+import { DockerState } from './docker-state.ts';
+import { requireNoBridgeRules } from './options.ts';
 import { previewContainers } from './preview.ts';
 import { bridgeRoutes } from './routes.ts';
 import { type BridgesConfig, bridgeSettings } from './settings.ts';
@@ -46,6 +48,24 @@ const recordsSubsystem = defineSubsystem({
       await Promise.allSettled(ended.map(({ key }) => store.delete(key)));
     },
   }),
+});
+
+const joinsSubsystem = defineSubsystem({
+  name: 'containers on both kinds of network',
+  needs: [bridgeSettings, extensionsSubsystem, policyLabelsSubsystem],
+  precedes: [endpointsSubsystem],
+  open: ({ config, extensions, policyLabels }) => {
+    extensions.memberships.push((next) => ({
+      join: async (member) => {
+        const { isBridged, networks = [] } = member;
+        if (!isBridged && !policyLabels.isRestoring && networks.length > 1 && isChosen(config))
+          requireNoBridgeRules(networks, new DockerState().read()?.bridges ?? []);
+        await next.join(member);
+      },
+      leave: (key) => next.leave(key),
+    }));
+    return {};
+  },
 });
 
 /** Provides `bridges`. It does not wait for the point from which containers can start, so the API can need it. */
@@ -113,7 +133,7 @@ const startSubsystem = defineSubsystem({
 });
 
 export const bridgesFeature: Feature<BridgesConfig & NetworkConfig> = {
-  subsystems: [bridgesSubsystem, routesSubsystem, startSubsystem],
+  subsystems: [joinsSubsystem, bridgesSubsystem, routesSubsystem, startSubsystem],
   cleanUp: async ({ bpffs }) => {
     unpinPorts(bpffs);
     return releaseBridges(bpffs) ? ["programs and gate on Docker's bridges removed"] : [];

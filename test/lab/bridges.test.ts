@@ -247,6 +247,10 @@ bridges.test("the rules in a bridge's options hold, and other options are report
   await passes(host, `${inner}:81`);
   await reports(/^network opt: weir.mtu=1400 cannot work.*weir adopt/);
   assert.match(JSON.stringify(await callApi(host, '/v1/bridges/preview')), /network opt weir.egress=web:80/);
+  await host.docker('create', '--name=mixed', '--network=lane', IMAGE, 'true');
+  await host.docker('network', 'connect', 'opt', 'mixed');
+  await assert.rejects(host.docker('start', 'mixed'), /the bridge has rules in its options/);
+  await remove(host, 'mixed');
   await host.docker('network', 'connect', '--driver-opt', 'weir.egress=none', 'shop', 'inner');
   await reports(/^inner is cut off: network shop: unknown endpoint option/);
   await removeBoth();
