@@ -1,6 +1,7 @@
 /** Attaches the program that keeps the DNS queries of waiting containers from Docker's server (bpf/gate.bpf.c). */
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { Disposables } from '../../base/core/index.ts';
 import { BpfObject, closeFd, openCgroupRoot, requireBpffs, unpin } from '../../base/kernel/index.ts';
 import { GATE_ELF } from '../object-files.ts';
 import { attachPinned, isAttached } from './cgroup-links.ts';
@@ -22,12 +23,13 @@ function word(value: number): Buffer {
 export function attachQueryGate(bpffs: string, admitted: number, exempt: readonly string[]): void {
   requireBpffs(bpffs);
   const object = BpfObject.load(readFileSync(GATE_ELF), { name: 'weir_gate' });
-  using _object = { [Symbol.dispose]: () => object.close() };
+  using opened = new Disposables();
+  opened.use({ [Symbol.dispose]: () => object.close() });
   object.map('weir_gate_host').update(word(statSync('/proc/self/ns/net').ino), word(admitted));
   for (const name of exempt)
     object.map('weir_gate_skip').update(Buffer.concat([Buffer.from(name)], NAME_SIZE), word(0));
   const group = openCgroupRoot();
-  using _group = { [Symbol.dispose]: () => closeFd(group) };
+  opened.use({ [Symbol.dispose]: () => closeFd(group) });
   attachPinned(object.program('hold_queries'), group, { hook: 'ingress', pin: pinIn(bpffs) });
 }
 
