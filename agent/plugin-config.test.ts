@@ -15,9 +15,9 @@ const { env, interface: socket } = JSON.parse(
   readFileSync(new URL('../../plugin-config/config.json', import.meta.url), 'utf8'),
 ) as { env: Variable[]; interface: { socket: string } };
 
-test('the managed plugin has a variable for every setting except the plugin socket', () => {
+test('the managed plugin has a variable for every setting except its socket, and bridges, which it refuses', () => {
   const names = Object.keys(SETTINGS).map((name) => settingVariable(settingFlag(name)));
-  const wanted = names.filter((name) => name !== 'WEIR_PLUGIN_SOCKET');
+  const wanted = names.filter((name) => !['WEIR_PLUGIN_SOCKET', 'WEIR_BRIDGES'].includes(name));
   assert.deepEqual(env.map(({ name }) => name).toSorted(), wanted.toSorted());
 });
 

@@ -32,6 +32,7 @@ test('has the documented defaults', () => {
     clusterCidr: '10.210.0.0/16',
     clusterCidr6: 'fdff:5d26:b06c::/48',
     nodePrefixLength: 24,
+    bridges: 'manual',
     notifyFile: undefined,
     nodeLabels: [],
     nodeAddress: undefined,
