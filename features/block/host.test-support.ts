@@ -81,6 +81,8 @@ export function stopClock(context: TestContext): { uptime: number; bootedAt: num
   syncBuiltinESMExports();
   context.after(() => {
     [os.uptime, Date.now] = [uptime, now];
+    // Otherwise the imports of later files would keep the mocked timers.
+    context.mock.timers.reset();
     syncBuiltinESMExports();
   });
   return clock;
