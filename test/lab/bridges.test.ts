@@ -265,9 +265,13 @@ bridges.test("the rules in a bridge's options hold, and other options are report
 });
 
 bridges.test('a step of BuildKit has a network, and other bridges are left alone', async (host) => {
-  const build = `printf 'FROM lab\\nRUN ${curl(WORLD).join(' ')}\\n' >/run/Dockerfile; tar -C /run -c Dockerfile |
+  // With containerd's image store, this route would ask a registry for a base image.
+  await host.docker('create', '--name=base', IMAGE, 'true');
+  const build = `curl -sSf --unix-socket /run/docker.sock -o /run/root.tar http://docker/containers/base/export
+    printf 'FROM scratch\\nADD root.tar /\\nRUN ${curl(WORLD).join(' ')}\\n' >/run/Dockerfile; tar -C /run -c Dockerfile root.tar |
     curl -sS --unix-socket /run/docker.sock -H content-type:application/x-tar --data-binary @- 'http://docker/build?version=2&t=built'`;
   const output = await host.run(['sh', '-ec', build]);
+  await remove(host, 'base');
   assert.ok(await host.dockerHas('/images/built/json'), output.slice(-500));
   await host.run([
     'sh',
