@@ -164,7 +164,6 @@ function testUse({ name, install }: Form): void {
       'cd /opt/weir/LICENSES; ls common-licenses/LGPL-2.1 common-licenses/GPL-3 debian/etcd-server.txt',
     );
     await startSite();
-    await sh('mknod /dev/net/tun c 10 200'); // for wireguard-go, if the kernel has no WireGuard
     await sh('weir cluster init; weir cluster encryption on; weir cluster encryption off');
     await expectRules();
     await expectOwnFiles();
