@@ -1,9 +1,9 @@
 /** Gives DNS back to Docker's server in the containers on its bridges. With weir's filters, queries would wait for an agent. */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { KernelError, Netlink } from '../../base/kernel/index.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { dockerFolder } from '../../driver/index.ts';
-import { detachResolver } from '../../network/datapath/index.ts';
+import { detachResolver, isNamespace } from '../../network/datapath/index.ts';
 import { hasPortName } from './gate.ts';
 
 /** Matches the path of a container's network namespace in a mount table. */
@@ -27,8 +27,8 @@ function peersOf(path: string): number[] {
     netlink = Netlink.openIn(path);
     return netlink.links('veth').flatMap(({ peerIndex }) => peerIndex ?? []);
   } catch (error) {
-    if (error instanceof KernelError) return [];
-    throw error;
+    if (isNamespace(path)) throw error;
+    return [];
   } finally {
     netlink?.close();
   }

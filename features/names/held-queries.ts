@@ -6,7 +6,7 @@
  */
 import { randomInt } from 'node:crypto';
 import { KernelError } from '../../base/kernel/index.ts';
-import type { DockerResolvers } from '../../network/datapath/index.ts';
+import { type DockerResolvers, isNamespace } from '../../network/datapath/index.ts';
 import type { NamesOptions } from './options.ts';
 
 const IDS = 0x1_0000;
@@ -37,7 +37,7 @@ export class HeldQueries {
       resolvers.attach(path, { endpointId, guarded: 'all' });
       this.#ids.set(sandbox, endpointId);
     } catch (error) {
-      if (!(error instanceof KernelError)) throw error;
+      if (!(error instanceof KernelError) && isNamespace(path)) throw error;
     }
   }
 

@@ -325,7 +325,12 @@ bridges.test(
 
 bridges.test('turning it off leaves the containers as Docker made them', async (host) => {
   await setPolicy(host, [{ endpointSelector: selecting('app'), egress: [{}] }]);
+  // The mount table lists a namespace that cannot be opened, as it does for a container that ends meanwhile.
+  const ended = '/run/ended/netns/0123456789ab';
+  const hide = `mkdir -p /run/ended/netns; touch ${ended}; unshare --net=${ended} mount -t tmpfs none /run/ended`;
+  await host.run(['sh', '-ec', hide]);
   await turnBridges(host, false);
+  await host.run(['sh', '-ec', `umount /run/ended; umount ${ended}; rm -r /run/ended`]);
   await keepsTalking(host, 'pool');
   await passes('app', 'web', WORLD);
   const ports = await waitingPorts(host);
