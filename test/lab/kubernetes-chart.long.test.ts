@@ -1,98 +1,32 @@
 /** The chart on real nodes: the installation, a rolling update, nodes that come and go, and the removal. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import type { api } from '../../base/core/index.ts';
-import { peer } from '../support/peers.ts';
 import { IMAGE, importLabImage } from './containers.ts';
-import { CHECKOUT, type LabHost } from './host.ts';
-import { KubeCluster } from './kube-cluster.ts';
-import { POD_IMAGE } from './kube-node.ts';
-import { run, until } from './run.ts';
+import {
+  addBareNode,
+  answers,
+  CURL,
+  hasHosts,
+  helm,
+  inPod,
+  isHealthy,
+  kubectl,
+  RELEASE,
+  SERVICE,
+  SLOW_MS,
+  startCluster,
+  startPods,
+  stopCluster,
+  useImage,
+  WEB,
+} from './kube-chart.ts';
+import type { KubeCluster } from './kube-cluster.ts';
+import { until } from './run.ts';
 
-const SLOW_MS = 600_000;
-const CURL = 'curl -gs --noproxy "*" -m 5 -o /dev/null -w "%{http_code}\\n"';
-const WEB = 'http://10.96.1.1';
-const RELEASE = ['weir', join(CHECKOUT, 'chart'), '--namespace', 'kube-system'];
-const folder = mkdtempSync(join(tmpdir(), 'weir-chart-'));
-const image = join(folder, 'image.tar');
 let cluster: KubeCluster;
 
-const kubectl = (...words: string[]): Promise<string> => cluster.kubernetes.kubectl(...words);
-const inPod = (name: string, script: string): Promise<string> =>
-  kubectl('exec', name, '--', 'sh', '-c', script);
-
-function helm(...values: string[]): Promise<string> {
-  const sets = ['cni.confDir=/opt/cni/net.d', 'subnets={fd44::/64}', ...values].flatMap((each) => [
-    '--set',
-    each,
-  ]);
-
-  return cluster.kubernetes.helm('upgrade', '--install', ...RELEASE, ...sets, '--wait', '--timeout', '14m');
-}
-
-async function startPods(nodes: Record<string, string>): Promise<void> {
-  const command = ['sh', '-c', 'echo up >/www/index.html && exec httpd -f -h /www -p 80'];
-  await cluster.kubernetes.apply(
-    Object.entries(nodes).map(([name, nodeName]) => ({
-      apiVersion: 'v1',
-      kind: 'Pod',
-      metadata: { name, labels: { app: name.replace(/\d$/, '') } },
-      spec: {
-        nodeName,
-        terminationGracePeriodSeconds: 0,
-        containers: [{ name, image: POD_IMAGE, imagePullPolicy: 'Never', command }],
-      },
-    })),
-  );
-  await kubectl('wait', '--for=condition=Ready', '--timeout=170s', 'pod', ...Object.keys(nodes));
-}
-
-function answers(pod: string, url: string, code: string): Promise<boolean> {
-  return until(
-    `${pod} gets ${code} from ${url}`,
-    async () => (await inPod(pod, `${CURL} ${url}; true`).catch(() => '')) === code,
-    SLOW_MS,
-  );
-}
-
-async function hasHosts(host: LabHost, names: string[]): Promise<void> {
-  const list = async (): Promise<string> =>
-    (await host.weirJson<api.Node[]>('node', 'list'))
-      .map(({ name }) => name)
-      .toSorted()
-      .join();
-  await until(
-    `the hosts are ${names.join()}`,
-    async () => (await list().catch(() => '')) === names.join(),
-    SLOW_MS,
-  );
-}
-
-async function isHealthy(host: LabHost): Promise<void> {
-  let status = '';
-  const isOk = async (): Promise<boolean> =>
-    /Overall: +Ok/.test((status = (await host.attemptWeir('status')).stdout));
-  await until('the status is Ok', isOk, 180_000).catch(() => assert.fail(status));
-}
-
-async function addBareNode(): Promise<void> {
-  const node = await cluster.addNode({ name: 'chart-new', isBare: true });
-  await node.importArchive(image);
-  await until(
-    `${node.name} is ready`,
-    () =>
-      node.ready().then(
-        () => true,
-        () => false,
-      ),
-    SLOW_MS,
-  );
-}
-
-const SERVICE = `{ apiVersion: v1, kind: Service, metadata: { name: web }, spec: { clusterIP: 10.96.1.1, selector: { app: web }, ports: [{ port: 80 }] } }`;
 const POLICY = `
 apiVersion: cilium.io/v2
 kind: CiliumNetworkPolicy
@@ -104,20 +38,14 @@ spec:
       toPorts: [{ ports: [{ port: '80', protocol: TCP }], rules: { http: [{ method: GET, path: / }] } }]`;
 
 describe('the chart', () => {
-  before(async () => {
-    const native = join(folder, 'native.tar');
-    await run([join(CHECKOUT, 'scripts/image'), native], { timeoutMs: 1_800_000 });
-    await run([join(CHECKOUT, 'scripts/image-index'), image, native]);
-  });
-  after(() => rmSync(folder, { recursive: true }));
+  useImage();
 
   describe('on three nodes without weir', () => {
     before(async () => {
-      cluster = await KubeCluster.start({ name: 'chart', nodes: 3, isBare: true });
-      for (const node of cluster.nodes) await node.importArchive(image);
+      cluster = await startCluster({ name: 'chart', nodes: 3, isBare: true });
       rmSync(join(cluster.nodes[1]!.binDir, 'loopback'));
     });
-    after(() => cluster?.[Symbol.asyncDispose]());
+    after(stopCluster);
 
     test('one command makes them a cluster that connects pods and enforces policy', async () => {
       await helm();
@@ -265,69 +193,6 @@ describe('the chart', () => {
           assert.ok(!existsSync(join(node.folder, path)), path);
       }
       assert.doesNotMatch(await cluster.hosts[0]!.run(['sh', '-c', 'ip link; nft list tables']), /weir/);
-    });
-  });
-
-  describe('on nodes that are replaced', () => {
-    before(async () => {
-      cluster = await KubeCluster.start({ name: 'lost', nodes: 3, isBare: true });
-      for (const node of cluster.nodes) await node.importArchive(image);
-      await helm();
-    });
-    after(() => cluster?.[Symbol.asyncDispose]());
-
-    test('a new node joins after both workers of three are deleted', async () => {
-      const first = cluster.hosts[0]!;
-      await cluster.kubernetes.apply(SERVICE);
-      await startPods({ web: 'node1' });
-      await until(
-        'three hosts run etcd',
-        async () => /3 of 3/.test((await first.attemptWeir('cluster', 'status')).stdout),
-        SLOW_MS,
-      );
-      for (const host of cluster.hosts.slice(1)) await host[Symbol.asyncDispose]();
-      await kubectl('delete', 'node', 'node2', 'node3');
-      await addBareNode();
-      await hasHosts(first, ['node1', 'node4']);
-      await startPods({ client: 'node4' });
-      await answers('client', WEB, '200');
-      await isHealthy(first);
-    });
-
-    test('the node with the only member of etcd joins again after it has lost its state', async () => {
-      const [host, node] = [cluster.hosts[0]!, cluster.nodes[0]!];
-      await host.reboot();
-      rmSync(join(node.folder, 'var/lib/weir'), { recursive: true });
-      await cluster.kubernetes.startAll();
-      await node.boot();
-      await answers('client', WEB, '200');
-      await hasHosts(host, ['node1', 'node4']);
-      for (const each of [host, cluster.hosts[3]!]) await isHealthy(each);
-    });
-  });
-
-  describe('on nodes that version 0.2.0 has installed by hand', () => {
-    before(async () => {
-      const release = peer('release-88c22c47');
-      cluster = await KubeCluster.start({
-        name: 'hand',
-        nodes: 2,
-        program: join(release, 'bin/weir'),
-        flags: ['--subnet', 'fd44::/64'],
-      });
-      for (const node of cluster.nodes) await node.importArchive(image);
-    });
-    after(() => cluster?.[Symbol.asyncDispose]());
-
-    test('their agents stay, and a new node joins their cluster', async () => {
-      await cluster.kubernetes.apply(SERVICE);
-      await startPods({ web: 'node1', client: 'node2' });
-      await helm();
-      await addBareNode();
-      await hasHosts(cluster.hosts[0]!, ['host1', 'host2', 'node3']);
-      await startPods({ client3: 'node3' });
-      for (const pod of ['client', 'client3']) await answers(pod, WEB, '200');
-      assert.ok(!existsSync(join(cluster.nodes[0]!.folder, 'root-opt/weir')));
     });
   });
 });
