@@ -76,7 +76,7 @@ struct {
 } weir_gate_skip SEC(".maps");
 
 /* Returns the other end of a veth pair, which is the first field of the driver's data behind the device. Else NULL. */
-static __always_inline struct net_device *peer_of(const struct net_device *device)
+static __always_inline struct net_device *peer_of(struct net_device *device)
 {
 	const __u32 size = (bpf_core_type_size(struct net_device) + NETDEV_ALIGN - 1) & -NETDEV_ALIGN;
 	const void *kind = BPF_CORE_READ(device, rtnl_link_ops);
@@ -108,7 +108,7 @@ static __always_inline bool has_waiting_port(struct net *net)
 		entry = BPF_CORE_READ(entry, next);
 		if (entry == head)
 			break;
-		port = peer_of((const void *)entry - offset);
+		port = peer_of((void *)entry - offset);
 		if (port && is_waiting(port))
 			return true;
 	}
