@@ -235,7 +235,14 @@ export {
 export { BODY_HEADER } from './requests/http.ts';
 export { nameDenials } from './resolve/decide-name.ts';
 export { PUBLIC_NAMES } from './resolve/dns-name.ts';
-export { finalAddress, isPublicAddress, PRIVATE_RANGES, selectorsAt } from './resolve/public-address.ts';
+export {
+  finalAddress,
+  isOnInternet,
+  isPublicAddress,
+  PRIVATE_RANGES,
+  selectorsAt,
+  siteRanges,
+} from './resolve/public-address.ts';
 export type { DeniedName } from './rule.ts';
 export { fieldKey, IN_QUERY, secretBindings } from './secret-use.ts';
 export {

@@ -139,7 +139,8 @@ export class Datapath {
     const policyMap = (this.policyMap = new PolicyMap(maps, supervisor));
     const ipcache = (this.ipcache = new Ipcache(maps.ipcache));
     const cidrs = new CidrIdentities(ipcache.sources.policy, ipcache.namedIdentities);
-    this.enforcement = new Enforcement({ policyMap, ipcache, cidrs, context, declaredRules });
+    const withHost = { ...context, hostAddresses: () => ipcache.sources.host };
+    this.enforcement = new Enforcement({ policyMap, ipcache, cidrs, context: withHost, declaredRules });
     this.conntrack = new Conntrack(maps);
     this.floating = new FloatingAddresses({ ipcache, writeTables: () => this.hostRouting.writeTables() });
     const uplinks = (this.uplinks = this.#openUplinks(tcx));
@@ -491,6 +492,7 @@ export class Datapath {
       native: this.#options.nativeCidrs,
       host: uniqueAddresses(this.floating.exclude(addresses)),
     });
+    this.enforcement.updateSite();
   }
 }
 

@@ -64,6 +64,8 @@ export interface PolicyContext {
   isBridge?(network: string): boolean;
   /** Returns the name of this cluster in a mesh. */
   cluster?(): string | undefined;
+  /** Returns the addresses of this host. */
+  hostAddresses?(): readonly string[];
 }
 
 /** Whether a peer is a container of this cluster, and so a subject of its rules. */

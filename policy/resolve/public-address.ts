@@ -3,7 +3,7 @@
  * DNS name, but only at public addresses. Otherwise a name that resolves to a private address would open the local
  * network to the container. A "selector" is a DNS name or pattern in a rule, and PUBLIC_NAMES is the one for that `*`.
  */
-import { addressBytes, cidrContains, parseCidr } from '../../base/core/index.ts';
+import { addressBytes, type Cidr, cidrContains, parseCidr, prefixAround } from '../../base/core/index.ts';
 import { PUBLIC_NAMES } from './dns-name.ts';
 
 /**
@@ -23,6 +23,7 @@ export const PRIVATE_RANGES = [
   ...['192.168.0.0/16', '224.0.0.0/3', '168.63.129.16/32', '2002::/16'],
 ].map(parseCidr);
 const GLOBAL = parseCidr('2000::/3');
+const SITE_PREFIX_LENGTH = 48;
 /** NAT64 gateways send these to the IPv4 address in their last bytes (RFC 6052). */
 const TRANSLATED = parseCidr('64:ff9b::/96');
 
@@ -34,9 +35,28 @@ export function isPublicAddress(address: string): boolean {
   );
 }
 
-/** Returns those selectors of a name that apply to one of its addresses. `*` in a label applies only to a public one. */
-export function selectorsAt(address: string, selectors: readonly string[]): string[] {
-  return selectors.filter((selector) => selector !== PUBLIC_NAMES || isPublicAddress(address));
+/**
+ * Returns the IPv6 ranges of the site of a host with these addresses. Its machines have global addresses, also in other
+ * subnets than the host's, and a provider assigns a site up to a /48 (RFC 6177).
+ */
+export function siteRanges(hostAddresses: readonly string[]): Cidr[] {
+  const global = hostAddresses.filter((address) => cidrContains(GLOBAL, address));
+  const ranges = new Set(global.map((address) => prefixAround(address, SITE_PREFIX_LENGTH).text));
+  return [...ranges].toSorted().map(parseCidr);
+}
+
+/** Whether an address is public, and not one of the site's own. */
+export function isOnInternet(address: string, site: readonly Cidr[]): boolean {
+  return isPublicAddress(address) && !site.some((range) => cidrContains(range, address));
+}
+
+/** Returns those selectors of a name that apply to one of its addresses. `*` in a label applies only on the internet. */
+export function selectorsAt(
+  address: string,
+  selectors: readonly string[],
+  site: readonly Cidr[] = [],
+): string[] {
+  return selectors.filter((selector) => selector !== PUBLIC_NAMES || isOnInternet(address, site));
 }
 
 /** Returns the IPv4 address inside a NAT64 address, and any other address unchanged. */

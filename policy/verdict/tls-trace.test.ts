@@ -36,7 +36,7 @@ function traceOf(rules: typeof DECLARED, name: string, more: Partial<TraceQuery>
   const result = trace(
     compile(rules),
     { ...query, secretOf, ...more },
-    { mode: 'default', groupOf: () => 0 },
+    { mode: 'default', groupOf: () => 0, hostAddresses: () => ['2001:db8:1::1'] },
   );
   assert.doesNotMatch(JSON.stringify(result), /hidden/);
   return result;
@@ -128,9 +128,11 @@ test('a server whose rules end TLS refuses a client whose rules send plain HTTP'
 test('the rule for all public names allows a name only at a public address, as in the datapath', () => {
   const source = ['container:weir.egress=*:5432'];
   const rules = new DeclaredRules({ mode: 'on', checksServerNames: true, optionsOf: () => ({}) }).of(source);
-  const verdicts = ['93.184.216.34/32', '192.168.1.1/32'].map((address) => {
-    const dports = [{ port: 5432, protocol: 'TCP' as const }];
-    return traceOf(rules, '', { source, destination: ['fqdn:db.io', `cidr:${address}`], dports }).verdict;
-  });
-  assert.deepEqual(verdicts, ['allowed', 'denied']);
+  const verdicts = ['93.184.216.34/32', '192.168.1.1/32', '2001:db8:2::9/128', '2001:db8:1:2::9/128'].map(
+    (address) => {
+      const dports = [{ port: 5432, protocol: 'TCP' as const }];
+      return traceOf(rules, '', { source, destination: ['fqdn:db.io', `cidr:${address}`], dports }).verdict;
+    },
+  );
+  assert.deepEqual(verdicts, ['allowed', 'denied', 'allowed', 'denied']);
 });

@@ -4,7 +4,13 @@
  * 257 for containers, 0x100_0001 for a CIDR, and 0x100_0002 for DNS names. Each number only has to lie in the range for
  * its kind of peer. Numbers below 256 are reserved identities, such as the host's.
  */
-import { cidrContains, labelWithoutCredentials, parseCidr, UserError } from '../../base/core/index.ts';
+import {
+  type Cidr,
+  cidrContains,
+  labelWithoutCredentials,
+  parseCidr,
+  UserError,
+} from '../../base/core/index.ts';
 import {
   labelledCluster,
   formatLabel,
@@ -20,7 +26,7 @@ import { canonicalName } from '../parse/names.ts';
 import type { CompiledPolicy } from '../resolve/compile.ts';
 import type { Peer, PolicyContext } from '../resolve/isolation.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
-import { selectorsAt } from '../resolve/public-address.ts';
+import { selectorsAt, siteRanges } from '../resolve/public-address.ts';
 
 /** CIDRs that `reserved:world…` stands for, if the policy has an identity for them. */
 const WORLD_CIDRS: Partial<Record<ReservedName, string>> = {
@@ -49,8 +55,9 @@ export function resolveTracePeers(
   labels: { source: readonly string[]; destination: readonly string[] },
   context: PolicyContext,
 ): TracePeers {
-  const source = toPeer(policy, labels.source, 256);
-  const destination = toPeer(policy, labels.destination, 257);
+  const site = siteRanges(context.hostAddresses?.() ?? []);
+  const source = toPeer(policy, labels.source, 256, site);
+  const destination = toPeer(policy, labels.destination, 257, site);
   if ([source, destination].every((peer) => labelledCluster(peer.labels) !== undefined))
     throw bothElsewhere();
   const names = [LabelIndex.of(source.labels).networks, LabelIndex.of(destination.labels).networks];
@@ -75,10 +82,10 @@ function onNetworks(peer: Peer, networks: string[]): Peer {
   return { ...peer, labels: [...peer.labels, ...networks.map(networkLabel)] };
 }
 
-function toPeer(policy: CompiledPolicy, texts: readonly string[], id: number): Peer {
+function toPeer(policy: CompiledPolicy, texts: readonly string[], id: number, site: readonly Cidr[]): Peer {
   const labels = texts.map((text) => parseLabel(text, 'container'));
   const reserved = labels.find(({ source }) => ['reserved', 'cidr', 'fqdn'].includes(source));
-  const combined = otherHostPeer(policy, labels) ?? namedPeer(policy, labels);
+  const combined = otherHostPeer(policy, labels) ?? namedPeer(policy, labels, site);
   if (combined !== undefined) return combined;
   if (reserved !== undefined && labels.length > 1) {
     throw invalid(`${formatLabel(reserved)} cannot be combined with other labels`, 'use it alone');
@@ -122,7 +129,11 @@ function otherHostPeer(
 }
 
 /** Returns the peer for DNS names, perhaps with their address; undefined for other labels. */
-function namedPeer(policy: CompiledPolicy, labels: readonly Label[]): Peer | undefined {
+function namedPeer(
+  policy: CompiledPolicy,
+  labels: readonly Label[],
+  site: readonly Cidr[],
+): Peer | undefined {
   const names = labels.filter(({ source }) => source === 'fqdn').map(({ key }) => canonicalName(key));
   const address = labels.find(({ source }) => source === 'cidr');
   if (names.length === 0 || labels.length > names.length + (address ? 1 : 0)) return undefined;
@@ -131,7 +142,7 @@ function namedPeer(policy: CompiledPolicy, labels: readonly Label[]): Peer | und
     id: 0x100_0002,
     labels: names.map((name) => `fqdn:${name}`),
     named: {
-      selectors: address ? selectorsAt(parseCidr(address.key).address, selectors) : selectors,
+      selectors: address ? selectorsAt(parseCidr(address.key).address, selectors, site) : selectors,
       within: address && externalPeer(policy, address.key).cidr,
     },
   };

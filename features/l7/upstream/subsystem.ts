@@ -62,6 +62,7 @@ export const upstreamProxySubsystem = defineSubsystem({
       new ProxiedNames({
         exceptions: config.upstreamProxyExceptions,
         isInside: (address) => isInside(inputs, address),
+        hostAddresses: () => inputs.datapath.ipcache.sources.host,
         addressOf: (name) => proxy.addressOf(name),
       }),
     );

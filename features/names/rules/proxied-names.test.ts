@@ -15,6 +15,7 @@ async function resolve(
   const names = new ProxiedNames({
     exceptions: { domains: ['corp.example'], cidrs: ['10.0.0.0/8'] },
     isInside: (address) => address === '172.20.0.2',
+    hostAddresses: () => ['2001:db8:1::1'],
     addressOf: () => SYNTHETIC,
     real: { of: async () => real },
   });
@@ -63,6 +64,7 @@ test('a name that no rule of the container has gets a synthetic address only in 
 test('a private address is reached through the proxy only if a rule has its name, and not just all public ones', async () => {
   const publicNames: Rule = { endpointSelector: {}, egress: [{ toFQDNs: [{ matchPattern: PUBLIC_NAMES }] }] };
   assert.equal(await resolve('a.example', ['192.168.1.1'], [publicNames]), '192.168.1.1');
+  assert.equal(await resolve('a.example', ['2001:db8:1:2::9'], [publicNames]), '2001:db8:1:2::9');
   assert.equal(await resolve('a.example', ['203.0.113.1'], [publicNames]), SYNTHETIC);
   assert.equal(await resolve('a.example', ['192.168.1.1'], [publicNames, ALL_NAMES]), SYNTHETIC);
   const exempt: Rule = {

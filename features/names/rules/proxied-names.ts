@@ -19,7 +19,8 @@ import {
 } from '../../../base/core/index.ts';
 import {
   type CompiledRule,
-  isPublicAddress,
+  isOnInternet,
+  siteRanges,
   METADATA,
   PUBLIC_NAMES,
   selectsName,
@@ -52,6 +53,8 @@ export interface ProxiedNamesOptions {
   exceptions: ProxyExceptions;
   /** Whether an address is that of a container or of a host of the cluster. */
   isInside(address: string): boolean;
+  /** Returns the addresses of this host. */
+  hostAddresses?(): readonly string[];
   /** Returns the synthetic address of a name; undefined if none is left. */
   addressOf(name: string): string | undefined;
   /** Looks up the real addresses of a name. By default, it queries the container's DNS server. */
@@ -96,13 +99,14 @@ export class ProxiedNames {
    */
   async #choose(name: string, { rules, server }: NameClient): Promise<string[] | undefined> {
     const { isInside, addressOf: syntheticAddressOf } = this.#options;
+    const site = siteRanges(this.#options.hostAddresses?.() ?? []);
     const unproxied = (await this.#real.of(name, server)).filter(
       (address) =>
         this.#directRanges.some((cidr) => cidrContains(cidr, address)) ||
         isInside(address) ||
         // The Docker label `weir.egress=*` allows all names, but only their public addresses. So a private address
         // needs another rule for the name.
-        (!isPublicAddress(address) && !isNameAllowed(name, rules, { forPrivateAddress: true })) ||
+        (!isOnInternet(address, site) && !isNameAllowed(name, rules, { forPrivateAddress: true })) ||
         isDenied(address, rules),
     );
     if (unproxied.length > 0) return unproxied;

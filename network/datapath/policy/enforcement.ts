@@ -303,6 +303,13 @@ export class Enforcement {
     this.#subjects.change(() => this.#assignNames());
   }
 
+  /** Call it when the host's addresses have changed, because `*` excludes the IPv6 ranges around them. Throws as `addNames`. */
+  updateSite(): void {
+    this.#named.updateSite(() => {
+      if (!this.#isRestoring) this.#subjects.change(() => this.#assignNames());
+    });
+  }
+
   /** Returns the labels of an identity that stands for addresses of DNS names. */
   labelsOfNamed(identity: number): readonly string[] | undefined {
     return this.#named.peers.get(identity)?.labels;

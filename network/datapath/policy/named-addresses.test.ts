@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLog, Supervisor } from '../../../base/core/index.ts';
 import { EMPTY_CONFIG, PolicyDirection, PolicyVerdict } from '../../../bpf/index.ts';
 import { CidrIdentities } from '../../../base/identity/index.ts';
-import { DeclaredRules, parsePolicy, secretLabels } from '../../../policy/index.ts';
+import { DeclaredRules, parsePolicy, PUBLIC_NAMES, secretLabels } from '../../../policy/index.ts';
 import type { Rule } from '../../../policy/index.ts';
 import { fakeMaps } from '../fake-maps.test-support.ts';
 import { Enforcement } from './enforcement.ts';
@@ -35,7 +35,7 @@ function rig(declaredRules: (labels: readonly string[]) => Rule[] = () => [], fa
     );
   };
   const size = (): number => [...fake.maps.policy.entries()].length;
-  return { fake, enforcement, isAllowed, size, close: () => policyMap.close() };
+  return { fake, ipcache, enforcement, isAllowed, size, close: () => policyMap.close() };
 }
 
 const rulesOf = (...names: string[]): Rule[] =>
@@ -169,6 +169,24 @@ test('a name cannot open addresses of containers, hosts, loopback or metadata', 
   const site = ['10.0.0.7', 'fd00::7', '64:ff9b::c633:6407'];
   enforcement.addNames('intranet.example', site);
   assert.deepEqual(site.filter(isAllowed), site, 'private addresses outside of the cluster are possible');
+  close();
+});
+
+test("all public names exclude the /48 of the host's IPv6 addresses, also after these have changed", () => {
+  const { ipcache, enforcement, isAllowed, close } = rig();
+  const moveTo = (address: string): void => {
+    ipcache.update({ host: ['192.0.2.1', address] });
+    enforcement.updateSite();
+  };
+  moveTo('2001:db8:1::1');
+  enforcement.commit();
+  enforcement.addIdentity(CONTAINER, []);
+  enforcement.apply([{ endpointSelector: {}, egress: [{ toFQDNs: [{ matchPattern: PUBLIC_NAMES }] }] }]);
+  const addresses = ['2001:db8:1:ff::9', '2001:db8:2::9', '192.0.2.9'];
+  enforcement.addNames('nas.example', addresses);
+  assert.deepEqual(addresses.map(isAllowed), [false, true, true]);
+  moveTo('2001:db8:2:1::1');
+  assert.deepEqual(addresses.map(isAllowed), [true, false, true]);
   close();
 });
 

@@ -13,7 +13,7 @@
  * For example, if the only rule allows `*.example.com`, the addresses of `a.example.com` and `b.example.com` share one
  * identity. If another rule names `a.example.com`, its addresses get a second one.
  */
-import { cidrContains, parseCidr } from '../../../base/core/index.ts';
+import { type Cidr, cidrContains, parseCidr } from '../../../base/core/index.ts';
 import type { CidrIdentities } from '../../../base/identity/index.ts';
 import {
   type CompiledPolicy,
@@ -21,6 +21,7 @@ import {
   METADATA,
   type Peer,
   selectorsAt,
+  siteRanges,
 } from '../../../policy/index.ts';
 import type { Ipcache } from './ipcache.ts';
 
@@ -60,10 +61,23 @@ export class NamedAddresses {
   #peers = new Map<number, Peer>();
   /** Whether the ipcache still has the identities of an earlier process. */
   #isInherited = true;
+  /** The site's own IPv6 ranges, to which `*` does not apply. */
+  #site: readonly Cidr[] = [];
+  #assignedSite = '';
 
   constructor(ipcache: Ipcache, identities: CidrIdentities) {
     this.#ipcache = ipcache;
     this.#identities = identities;
+  }
+
+  /** Follows the host's addresses. If the site has other ranges now, it calls `assign`, which applies a new plan. */
+  updateSite(assign: () => void): void {
+    const site = siteRanges(this.#ipcache.sources.host);
+    const key = site.map(({ text }) => text).join();
+    if (key === this.#assignedSite) return;
+    this.#site = site;
+    assign();
+    this.#assignedSite = key;
   }
 
   /** The peers in force, by identity. */
@@ -104,7 +118,7 @@ export class NamedAddresses {
 
   /** Returns the peers of all addresses under a policy that may not be in force yet. */
   plan(policy: CompiledPolicy): NamedPeers {
-    const groups = nameGroups(policy, this.#names.keys(), (address) =>
+    const groups = nameGroups(policy, this.#names.keys(), this.#site, (address) =>
       [...(this.#names.get(address) ?? [])].flatMap((name) => policy.names.selecting(name)),
     );
     if (this.#isInherited) this.#inherit(groups);
@@ -118,7 +132,7 @@ export class NamedAddresses {
    */
   planName(policy: CompiledPolicy, name: string, addresses: readonly string[]): NamedPeers {
     const selecting = policy.names.selecting(name);
-    const groups = nameGroups(policy, addresses, (address) => {
+    const groups = nameGroups(policy, addresses, this.#site, (address) => {
       const { named } = this.#peers.get(this.#ipcache.identityOf(address)) ?? {};
       return [...(named?.selectors ?? []), ...selecting];
     });
@@ -190,12 +204,13 @@ function groupKey({ selectors, within }: Group): string {
 function nameGroups(
   policy: CompiledPolicy,
   addresses: Iterable<string>,
+  site: readonly Cidr[],
   selectorsOf: (address: string) => string[],
 ): Map<string, Group> {
   const ranges = policy.cidrs.map(parseCidr).toSorted((a, b) => b.length - a.length);
   const groups = new Map<string, Group>();
   for (const address of addresses) {
-    const selectors = selectorsAt(address, [...new Set(selectorsOf(address))]).toSorted();
+    const selectors = selectorsAt(address, [...new Set(selectorsOf(address))], site).toSorted();
     if (selectors.length === 0) continue;
     const cidr = parseCidr(address);
     groups.set(address, { selectors, within: ranges.find((range) => cidrContains(range, cidr))?.text });
