@@ -19,4 +19,4 @@ export { mapSizesFor } from './loader/map-sizes.ts';
 export { attachSockets, connectedSockets, lacksSocketPrograms } from './loader/sockets.ts';
 export { BlockObject, type BlockMaps, type BlockProgram } from './loader/block-object.ts';
 export { loadResolver } from './loader/resolver-object.ts';
-export { attachQueryGate, detachQueryGate, hasQueryGate } from './loader/query-gate.ts';
+export { attachQueryGate, detachQueryGate, hasQueryGate, probeQueryGate } from './loader/query-gate.ts';

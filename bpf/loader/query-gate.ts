@@ -16,20 +16,32 @@ function word(value: number): Buffer {
   return Buffer.from(Uint32Array.of(value).buffer);
 }
 
+/** Loads the program and opens the root cgroup. Throws if the kernel has no BTF, or that cgroup is out of reach. */
+function openGate(opened: Disposables): { object: BpfObject; group: number } {
+  const object = BpfObject.load(readFileSync(GATE_ELF), { name: 'weir_gate' });
+  opened.use({ [Symbol.dispose]: () => object.close() });
+  const group = openCgroupRoot();
+  opened.use({ [Symbol.dispose]: () => closeFd(group) });
+  return { object, group };
+}
+
+/** Throws if `attachQueryGate` cannot work on this host. It attaches nothing. */
+export function probeQueryGate(): void {
+  using opened = new Disposables();
+  openGate(opened);
+}
+
 /**
  * Attaches the program, or replaces it without a gap. It stays when this process ends. Ports in the link group `admitted`
- * do not wait, and neither do those named in `exempt`. Throws if the kernel has no BTF, or the root cgroup is out of reach.
+ * do not wait, and neither do those named in `exempt`. Throws as `probeQueryGate` does.
  */
 export function attachQueryGate(bpffs: string, admitted: number, exempt: readonly string[]): void {
   requireBpffs(bpffs);
-  const object = BpfObject.load(readFileSync(GATE_ELF), { name: 'weir_gate' });
   using opened = new Disposables();
-  opened.use({ [Symbol.dispose]: () => object.close() });
+  const { object, group } = openGate(opened);
   object.map('weir_gate_host').update(word(statSync('/proc/self/ns/net').ino), word(admitted));
   for (const name of exempt)
     object.map('weir_gate_skip').update(Buffer.concat([Buffer.from(name)], NAME_SIZE), word(0));
-  const group = openCgroupRoot();
-  opened.use({ [Symbol.dispose]: () => closeFd(group) });
   attachPinned(object.program('hold_queries'), group, { hook: 'ingress', pin: pinIn(bpffs) });
 }
 

@@ -8,7 +8,7 @@ import { DockerState } from './docker-state.ts';
 import { driverAdvice } from './driver-labels.ts';
 import { Gate } from './gate.ts';
 import { optionAdvice } from './options.ts';
-import { requireOnHost, requireSupport } from './requirements.ts';
+import { requireOnHost, requireQueryGate, requireSupport } from './requirements.ts';
 import { BridgeWatch, type WatchSources } from './watch.ts';
 
 /** Each container waits for a moment when it starts. A longer wait than this is reported. */
@@ -77,7 +77,9 @@ export class Bridges {
       const hint = 'change or remove that setting, and restart the agent';
       throw new UserError('BRIDGES_FIXED', `the setting bridges is ${config.bridges}`, { hint });
     }
-    if (isOn && !this.isOn) requireSupport(files);
+    if (!isOn || this.isOn) return;
+    requireSupport(files);
+    if (config.bridges === 'manual') requireQueryGate();
   }
 
   /** Turns the rules on or off. Durable and in effect when it resolves. Idempotent. */

@@ -1,6 +1,7 @@
 /** Refuses to turn the rules on where the gate could not be written, or would cut containers off for good. */
 import { HostError } from '../../base/core/index.ts';
 import { isContained, NftTable, removeNftTable } from '../../base/kernel/index.ts';
+import { probeQueryGate } from '../../bpf/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';
 import { DockerState } from './docker-state.ts';
 import { listPorts } from './without-agent.ts';
@@ -9,7 +10,7 @@ const PROBE = { family: 'bridge', table: 'weir-probe' } as const;
 
 /**
  * @error BRIDGES_UNSUPPORTED Rules cannot hold on Docker's bridges of this host, and nothing was changed. They need an agent
- * that runs directly on the host, a kernel with the family `bridge` of nftables, and the files of a running dockerd. The
+ * that runs directly on the host, a kernel with BTF and the family `bridge` of nftables, and the files of a running dockerd. The
  * message says what is missing.
  */
 function unsupported(reason: string, hint: string, cause?: unknown): HostError {
@@ -29,6 +30,19 @@ export function requireSupport(files: Pick<DockerFiles, 'verify'>): void {
   requireOnHost();
   requireRecords(new DockerState().read() !== undefined, listPorts().length, files);
   requireBridgeFamily();
+}
+
+/** Without the gate for DNS, a container could send data in queries before its rules hold. */
+export function requireQueryGate(): void {
+  try {
+    probeQueryGate();
+  } catch (cause) {
+    throw unsupported(
+      "a kernel with BTF and cgroup v2, to hold back a new container's DNS queries",
+      '`weir adopt` works without them; or accept that these queries pass, with the setting `bridges: on`',
+      cause,
+    );
+  }
 }
 
 /** Without Docker's files, no running container could be identified, and the gate would hold all of them back. */

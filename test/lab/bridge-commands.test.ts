@@ -48,6 +48,14 @@ test('while it is off, warnings name the remedy, and protect lists what would ap
   await setPolicy(host, []);
 });
 
+test('it is refused if the kernel cannot hold back the first DNS queries', async (host) => {
+  await host.run(['mount', '-t', 'tmpfs', 'none', '/sys/kernel/btf']);
+  const { stderr } = await host.attemptWeir('bridges', 'on', '--yes');
+  await host.run(['umount', '/sys/kernel/btf']);
+  assert.match(stderr, /need a kernel with BTF/);
+  assert.equal((await host.weirJson<api.Bridges>('bridges')).on, false);
+});
+
 test('protect turns it on, and ps shows what holds', async (host) => {
   assert.match(await host.weir('protect', 'shop', '--yes'), /^shop: learn$/m);
   const text = await host.weir('ps');
