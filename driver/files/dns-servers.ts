@@ -70,6 +70,11 @@ export class DnsServers {
     return stored.isHost && ofDnsFlag.length === 0 ? stored.servers : [];
   }
 
+  /** Whether Docker queries a server from the container, as 20.10 does for those beside a loopback server of the host. */
+  isQueriedInside(sandbox: string, server: string): boolean {
+    return this.#read().get(basename(sandbox))?.isRestInside === true && !isLoopbackServer(server);
+  }
+
   /**
    * Returns the host's current DNS server that replaces one which the container inherited at its start, as on a laptop
    * that has joined another network. Returns undefined if the old server is still valid.

@@ -170,6 +170,12 @@ test('finds containers whose DNS queries Docker forwards from the host', (contex
     ],
   });
   assert.deepEqual(serversOf('mixed', '3'.repeat(12)), ['192.0.2.54', '127.0.0.1'], 'only the second one');
+  const inside = (sandbox: string, server: string): boolean =>
+    files.dnsServers.isQueriedInside(sandbox.repeat(12), server);
+  assert.deepEqual(
+    [inside('3', '192.0.2.54'), inside('3', '127.0.0.1'), inside('0', '192.0.2.53')],
+    [true, false, false],
+  );
   folder.write(`containers/${idOf('local')}/hostconfig.json`, { Dns: ['127.0.0.1'] });
   assert.deepEqual(serversOf('local', '2'.repeat(12)), [], 'its own server');
   isRunning = false;

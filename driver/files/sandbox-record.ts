@@ -29,6 +29,8 @@ export interface SandboxServers {
   servers: string[];
   /** Whether Docker queries any of them from the host's network namespace, and not from that of the container. */
   isHost: boolean;
+  /** Whether Docker queries those without a loopback address from the container's network namespace. */
+  isRestInside: boolean;
 }
 
 /** Returns the namespaces of these containers, as container IDs by namespace name. Throws if the database does not exist. */
@@ -93,7 +95,8 @@ export function readSandboxServers(folder: string): Map<string, SandboxServers> 
       const [first = ''] = servers;
       // with DNS options, Docker 20.10 queries loopback addresses of the host in the container
       const isHost = found.some(([, , isLocal]) => isLocal === 'true') || isLoopbackServer(first);
-      return [sandbox, { containerId, servers, isHost }];
+      const isRestInside = found.some(([, , isLocal]) => isLocal === 'false');
+      return [sandbox, { containerId, servers, isHost, isRestInside }];
     }),
   );
 }

@@ -28,6 +28,16 @@ const blocked = (all: AllLists, names: string): string =>
     .filter((name) => all.check(name).blocked)
     .join(' ');
 
+test('an exception for an alias lifts the entries of its target, as one for the target would', async (context) => {
+  const { all, domains } = await open(context);
+  await all.add('a', ['ads.test', '@@||mine.test^']);
+  await all.add('manual', ['own.test']);
+  const lists = (alias: string) =>
+    ['ads.test', 'own.test', 'free.test'].map((name) => domains.blocker(name, alias)?.list);
+  assert.deepEqual(lists('cdn.ads.test'), ['a', 'manual', undefined]);
+  assert.deepEqual(lists('www.mine.test'), [undefined, 'manual', undefined]);
+});
+
 test('an added domain blocks its subdomains until it is deleted, beside addresses', async (context) => {
   const { all } = await open(context);
   const change = await all.add('a', ['Ads.Test.', 'bücher.test', '20.0.0.1', 'ads.test']);

@@ -79,7 +79,9 @@ export const domainsSubsystem = defineSubsystem({
     const domains = await DomainLists.open(storedLists.folder);
     let expiry: Task | undefined;
     const enforce = (): void => {
-      blockedNames.use(domains.lists().size > 0 ? (name) => domains.blocker(name)?.list : undefined);
+      blockedNames.use(
+        domains.lists().size > 0 ? (name, alias) => domains.blocker(name, alias)?.list : undefined,
+      );
       expiry?.wake();
     };
     domains.onChange.add(enforce);

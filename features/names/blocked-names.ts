@@ -1,18 +1,19 @@
 /**
  * Refuses the DNS queries of containers for the domains of `weir block`, whatever their rules allow, and reports each
- * as a dropped flow. features/block has the lists. Every DNS server of the agent calls `refuse` before it applies rules.
+ * as a dropped flow. features/block has the lists. Every DNS server of the agent calls `refuse` before it applies rules,
+ * and `filter` with each response.
  */
 import { Listeners } from '../../base/core/index.ts';
 import { DropReason } from '../../bpf/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import type { FlowEvent } from '../../observe/index.ts';
-import { parseQuestion, refusalResponse } from './proxy/message.ts';
+import { isStandardQuery, parseQuestion, readAnswer, refusalResponse } from './proxy/message.ts';
 import type { QueryEnds } from './proxy/name-rules.ts';
 import { deniedQueryEvent } from './rules/denied-query.ts';
 
-/** Returns the name of the list that blocks a DNS name, if one does. */
-type FindList = (name: string) => string | undefined;
+/** Returns the name of the list that blocks a DNS name, if one does. `alias` is the queried name that has led to it. */
+type FindList = (name: string, alias?: string) => string | undefined;
 
 interface Options {
   datapath: Pick<Datapath, 'endpoints'>;
@@ -45,27 +46,48 @@ export class BlockedNames {
    * Returns the response to a query for a blocked name, else undefined. It is NXDOMAIN, because a client would try its
    * next server after REFUSED. `isLocal` says whether a container or a service has the name, which no list blocks.
    */
-  refuse(
-    query: Buffer,
-    { client, server, protocol }: QueryEnds,
-    isLocal?: () => boolean,
-  ): Buffer | undefined {
-    const question = this.#findList && parseQuestion(query);
-    const blockList = question && this.#findList?.(question.name);
-    if (question === undefined || blockList === undefined || isLocal?.() === true) return undefined;
-    const endpoint = this.#options.datapath.endpoints.withAddress(client.address);
-    // Only pods with DNS rules get here, and lists must not apply to some pods only.
-    if (endpoint?.owner?.isPod === true) return undefined;
-    if (endpoint !== undefined) {
-      const event = deniedQueryEvent({
-        name: question.name,
-        direction: 'egress',
-        isAudited: false,
-        client: { ...client, protocol, endpoint },
-        server: { ...server, identity: RESERVED.world },
-      });
-      this.#options.publish({ ...event, reason: DropReason.DROP_BLOCKED_DOMAIN, blockList });
-    }
+  refuse(query: Buffer, ends: QueryEnds, isLocal?: () => boolean): Buffer | undefined {
+    if (this.#findList === undefined || !this.#appliesTo(ends)) return undefined;
+    const question = parseQuestion(query);
+    // A server may read a name that weir cannot, such as a compressed one.
+    if (question === undefined) return isStandardQuery(query) ? refusalResponse(query) : undefined;
+    const blockList = this.#findList(question.name);
+    if (blockList === undefined || isLocal?.() === true) return undefined;
+    this.#report(question.name, blockList, ends);
     return refusalResponse(query, question.end, 'nameError');
+  }
+
+  /**
+   * Returns a server's response, or NXDOMAIN in its place if the name is an alias (CNAME) of a blocked one. Trackers hide
+   * behind such aliases in the domains of their customers.
+   */
+  filter(response: Buffer, ends: QueryEnds): Buffer {
+    const question = this.#findList && parseQuestion(response);
+    if (question === undefined || !this.#appliesTo(ends)) return response;
+    for (const { name } of readAnswer(response, question).targets) {
+      const blockList = this.#findList?.(name, question.name);
+      if (blockList === undefined) continue;
+      this.#report(name, blockList, ends);
+      return refusalResponse(response.subarray(0, question.end), question.end, 'nameError');
+    }
+    return response;
+  }
+
+  /** Only pods with DNS rules send their queries to the agent, and lists must not apply to some pods only. */
+  #appliesTo({ client }: QueryEnds): boolean {
+    return this.#options.datapath.endpoints.withAddress(client.address)?.owner?.isPod !== true;
+  }
+
+  #report(name: string, blockList: string, { client, server, protocol }: QueryEnds): void {
+    const endpoint = this.#options.datapath.endpoints.withAddress(client.address);
+    if (endpoint === undefined) return;
+    const event = deniedQueryEvent({
+      name,
+      direction: 'egress',
+      isAudited: false,
+      client: { ...client, protocol, endpoint },
+      server: { ...server, identity: RESERVED.world },
+    });
+    this.#options.publish({ ...event, reason: DropReason.DROP_BLOCKED_DOMAIN, blockList });
   }
 }

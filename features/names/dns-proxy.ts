@@ -40,13 +40,19 @@ interface Options
   blockedNames: BlockedNames;
 }
 
+interface OpenDnsProxy extends Subsystem {
+  dnsRules: DnsRules;
+  gateways: GatewayDns;
+  /** Returns the redirection. Throws while it is closed. */
+  opened: () => DnsRedirect;
+}
+
 /**
  * Opens the DNS proxy. While it is not running, queries go directly to the DNS server, except that those of containers
  * with DNS rules wait for it. While a domain is blocked, all wait.
  */
-export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules; gateways: GatewayDns } {
+export function openDnsProxy(options: Options): OpenDnsProxy {
   const { datapath, blockedNames, nameMap, seen } = options;
-  const { object } = datapath;
   let redirect: DnsRedirect | undefined;
   const rules = openRules(options);
   const gateways = new GatewayDns({ ...options, dnsRules: rules });
@@ -61,7 +67,7 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
     rulesOf: (client, server) => rules.of(client, server, TCP),
     gatewayOf: (client, server) => gateways.of(client, server),
     resolverOf: (client) => {
-      const { groups = [], flags = 0 } = object.maps.endpoint.get(client) ?? {};
+      const { groups = [], flags = 0 } = datapath.object.maps.endpoint.get(client) ?? {};
       return (name) => nameMap.resolve(name, groups, flags);
     },
     connect: (client, server) => {
@@ -82,7 +88,7 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
   };
   const run = async (): Promise<void> => {
     stop(); // A failed run may have left sockets open.
-    redirect = await DnsRedirect.open(object);
+    redirect = await DnsRedirect.open(datapath.object);
     for (const fd of redirect.openListeners()) await proxy.listen({ fd });
     for (const socket of redirect.openDatagrams()) datagrams.serve(socket);
     redirect.setFiltering(blockedNames.isActive);
@@ -92,6 +98,7 @@ export function openDnsProxy(options: Options): Subsystem & { dnsRules: DnsRules
   return {
     dnsRules: rules,
     gateways,
+    opened,
     serve: async () => {
       // Blocked domains must be in force when the agent is ready. After a failure, the repair tries again and reports it.
       const isOpen = blockedNames.isActive && (await Promise.allSettled([run()]))[0].status === 'fulfilled';

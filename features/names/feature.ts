@@ -127,6 +127,7 @@ export const dnsSubsystem = defineSubsystem({
       forwarding,
       blockedNames,
       dnsRules: proxy.dnsRules,
+      bridgePorts: proxy.opened,
       serve: async () => {
         await reader.serve?.();
         await proxy.serve?.();

@@ -16,7 +16,7 @@ import type { Endpoint } from '../../network/datapath/index.ts';
 import type { BlockedNames } from './blocked-names.ts';
 import type { NamesOptions } from './options.ts';
 import { ContainerDns, type Route } from './proxy/container.ts';
-import { UNRESTRICTED } from './proxy/name-rules.ts';
+import { endsBetween, UNRESTRICTED } from './proxy/name-rules.ts';
 import type { DnsRules } from './rules/dns-rules.ts';
 import type { SeenQueries } from './seen/seen-queries.ts';
 
@@ -28,7 +28,7 @@ const MAX_AGE_MS = 1000;
 
 interface GatewayDnsOptions extends Pick<NamesOptions, 'datapath' | 'nameMap' | 'networks' | 'runtime'> {
   dnsRules: Pick<DnsRules, 'ofForwarded'>;
-  blockedNames: Pick<BlockedNames, 'refuse'>;
+  blockedNames: Pick<BlockedNames, 'filter' | 'refuse'>;
   seen: Pick<SeenQueries, 'report'>;
 }
 
@@ -130,20 +130,15 @@ export class GatewayDns {
 
   #open(endpoint: Endpoint, client: string, gateway: string): ContainerDns {
     const { blockedNames, nameMap, seen } = this.#options;
-    const server = { address: gateway, port: PORT };
+    const ends = endsBetween(client, { address: gateway, port: PORT });
     return new ContainerDns({
       port: PORT,
       resolve: (name) => nameMap.resolve(name, endpoint.owner?.groups ?? []),
       routesOf: (protocol) => this.#dnsRoutes(endpoint, { client, gateway, protocol }),
-      refuseBlocked: (query, { port, protocol }, isLocal) =>
-        blockedNames.refuse(query, { client: { address: client, port }, server, protocol }, isLocal),
+      refuseBlocked: (query, from, isLocal) => blockedNames.refuse(query, ends(from), isLocal),
+      filterBlocked: (response, from) => blockedNames.filter(response, ends(from)),
       connect: (host) => connect({ host, port: PORT }),
-      onResponse: (response, { port, protocol }) =>
-        seen.report(response, {
-          client: { address: client, port },
-          server,
-          protocol,
-        }),
+      onResponse: (response, from) => seen.report(response, ends(from)),
     });
   }
 

@@ -15,6 +15,8 @@ export interface Resolvers {
      * namespace; undefined while the container starts. `sandbox` is the container's network namespace.
      */
     hostServersOf(sandbox: string, containerId: string): readonly string[] | undefined;
+    /** Whether the runtime queries one of these servers from the container's network namespace all the same. */
+    isQueriedInside(sandbox: string, server: string): boolean;
     /** Whether a container has started without any upstream server. */
     hasNone(containerId: string): boolean;
     /**

@@ -14,6 +14,7 @@ import { connect } from 'node:net';
 import { monotonicClock } from '../../base/core/index.ts';
 import {
   DOCKER_DNS,
+  type DnsRedirect,
   type DockerResolvers,
   type Owner,
   type QueryShare,
@@ -21,6 +22,7 @@ import {
 import type { BlockedNames } from './blocked-names.ts';
 import type { HeldQueries } from './held-queries.ts';
 import { ContainerDns, type ContainerDnsOptions } from './proxy/container.ts';
+import { endsBetween } from './proxy/name-rules.ts';
 import type { NamesOptions } from './options.ts';
 import type { Replicas } from './replicas.ts';
 import type { DnsRules } from './rules/dns-rules.ts';
@@ -36,6 +38,8 @@ const HANDOVER_MS = 5000;
 export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'nameMap' | 'files'> {
   dnsRules: DnsRules;
   blockedNames: BlockedNames;
+  /** Returns what sends queries from a container's port on one of Docker's bridges. Throws while that is closed. */
+  bridgePorts: () => Pick<DnsRedirect, 'connectAtPort' | 'openAtPort'>;
   seen: SeenQueries;
   replicas: Pick<Replicas, 'of'>;
   resolvers: DockerResolvers;
@@ -175,11 +179,12 @@ export class ServedContainer {
   }
 
   #serve(sockets: NonNullable<ContainerDnsOptions['sockets']>): ContainerDns {
-    const { datapath, nameMap, dnsRules, files, replicas, resolvers, seen } = this.#parts;
+    const { blockedNames, bridgePorts, datapath, nameMap, dnsRules, files, replicas, resolvers, seen } =
+      this.#parts;
     const { endpoint } = datapath.object.maps;
     const [{ path }, { address }] = [this, this.#client];
     const groups = (): number[] => endpoint.get(this.#client.onWeir?.address ?? address)?.groups ?? [];
-    const docker = { address: DOCKER_DNS, port: PORT };
+    const ends = endsBetween(address, { address: DOCKER_DNS, port: PORT });
     return new ContainerDns({
       sockets,
       isOfDocker: (name) => files.resolves(this.#client.owner.containerId, name),
@@ -194,23 +199,28 @@ export class ServedContainer {
           const rules = dnsRules.ofForwarded(address, server, protocol);
           return rules === undefined ? [] : { server, rules };
         }),
-      onResponse: (response, { port, protocol }) =>
-        seen.reportOfDocker(response, {
-          client: { address, port },
-          server: docker,
-          protocol,
-        }),
-      refuseBlocked: (query, { port, protocol }, isLocal) =>
-        this.#parts.blockedNames.refuse(
-          query,
-          { client: { address, port }, server: docker, protocol },
-          isLocal,
-        ),
+      onResponse: (response, from) => seen.reportOfDocker(response, ends(from)),
+      refuseBlocked: (query, from, isLocal) => blockedNames.refuse(query, ends(from), isLocal),
+      filterBlocked: (response, from) => blockedNames.filter(response, ends(from)),
       docker: DOCKER_DNS,
       port: PORT,
-      openDatagrams: () => resolvers.openDatagrams(path),
-      connect: (server) =>
-        server === DOCKER_DNS ? resolvers.connect(path) : connect({ host: server, port: PORT }),
+      openDatagrams: (server) => {
+        if (server === DOCKER_DNS) return resolvers.openDatagrams(path);
+        return this.#isBehindBridge(server) ? bridgePorts().openAtPort(address) : undefined;
+      },
+      connect: (server) => {
+        if (server === DOCKER_DNS) return resolvers.connect(path);
+        return this.#isBehindBridge(server)
+          ? bridgePorts().connectAtPort(address, server)
+          : connect({ host: server, port: PORT });
+      },
     });
+  }
+
+  /** Whether Docker would send a query to this server through the container's bridge, where the host's firewall sees it. */
+  #isBehindBridge(server: string): boolean {
+    const { datapath, files } = this.#parts;
+    const isBridged = datapath.endpoints.withAddress(this.#client.address)?.isBridged === true;
+    return isBridged && files.dnsServers.isQueriedInside(this.path, server);
   }
 }

@@ -21,6 +21,7 @@ import { plugIn, scene } from './scene.ts';
 const DNS_SERVER = fileURLToPath(new URL('./dns-server.js', import.meta.url));
 const [HOST, SERVER, TARGET, DOCKER] = ['192.168.86.1', '192.168.86.2', '192.168.86.3', '127.0.0.11'];
 const [BLOCKED, ALLOWED] = ['cdn.ads.example', 'ok.ads.example'];
+const [ALIAS, ALLOWED_ALIAS] = ['metrics.shop.example', 'alias.ok.ads.example'];
 const network = 'blocking';
 const RECEIVER = `require('node:dgram').createSocket('udp4')
   .on('message', (text) => console.log(String(text))).bind(9000, () => console.log('ready'))`;
@@ -32,12 +33,13 @@ const { test } = scene('l7', async (host) => {
   segment = await Lan.start('blocking-lan');
   outside = await segment.neighbour('blocking-out', `${SERVER}/24`, `${TARGET}/24`);
   const names = [BLOCKED, ALLOWED].map((name) => `${name}=${TARGET}`);
+  names.push(...[ALIAS, ALLOWED_ALIAS].map((name) => `${name}=${BLOCKED}`));
   await once(outside.background([process.execPath, DNS_SERVER, ...names]).stdout!, 'data');
   await plugIn(host, { segment, address: `${HOST}/24`, gateway: SERVER });
   await host.setResolvConf(`nameserver ${SERVER}\n`);
   await host.docker('network', 'create', ...DRIVERS, network);
   await start(host, 'free', { network, flags: [...MOUNT, '--network-alias', 'own.ads.example'] });
-  await start(host, 'ruled', { network, flags: MOUNT, labels: ['weir.egress=*.ads.example:80'] });
+  await start(host, 'ruled', { network, flags: MOUNT, labels: ['weir.egress=**.example:80'] });
 });
 after(async () => {
   local?.kill();
@@ -76,6 +78,13 @@ test('an imported domain does not resolve, with or without rules, and its except
     assert.equal(await results(host, from, ALLOWED), 'NOERROR', from);
   }
   assert.match((await host.attemptIn('free', 'nslookup', '-type=a', 'own.ads.example')).stdout, /^Name:/m);
+});
+
+test('an alias of a blocked domain does not resolve, unless it has an exception', async (host) => {
+  for (const from of ['free', 'ruled']) {
+    assert.equal(await results(host, from, ALIAS), 'NXDOMAIN', from);
+    assert.equal(await results(host, from, ALLOWED_ALIAS), 'NOERROR', from);
+  }
 });
 
 test('flows and the trace name the list of a blocked domain', async (host) => {

@@ -95,6 +95,25 @@ test("the host's firewall closes what the agent and the proxy forward", async (h
   assert.equal(await dig(host, 'zero', 'api.example'), SITE);
 });
 
+test.long(
+  "the host's firewall closes a DNS server beside a loopback one, if it does so without rules",
+  async (host) => {
+    const rule = [USER_CHAIN, '-d', SITE, '-j', 'REJECT'];
+    await host.setResolvConf(`nameserver 127.0.0.55\nnameserver ${SITE}\n`); // Nothing listens at the first one.
+    await startBridged(host, 'second', { network, flags, labels });
+    await startBridged(host, 'control', { network, flags });
+    const resolves = async (from: string): Promise<boolean> =>
+      (await dig(host, from, '+tries=1', 'api.example')) === SITE;
+    assert.ok(await resolves('second'));
+    await host.run(['iptables', '-I', ...rule]);
+    const [ruled, control] = await Promise.all(['second', 'control'].map(resolves));
+    await host.run(['iptables', '-D', ...rule]);
+    await host.setResolvConf(`nameserver ${LOOPBACK}\n`);
+    assert.equal(ruled, control);
+    await remove(host, 'second', 'control');
+  },
+);
+
 test("no query bypasses a container's route through a gateway container", async (host) => {
   const { pid } = await placeOf(host, 'bot');
   const route = (verb: string): Promise<string> =>

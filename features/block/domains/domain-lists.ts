@@ -101,9 +101,12 @@ export class DomainLists {
     return Array.from(this.get(list), (entry) => toEntry({ ...entry, list }));
   }
 
-  /** Returns the most specific entry that blocks a name, which is in lower case and has no final dot. */
-  blocker(name: string): api.BlockEntry | undefined {
-    const matches = this.#matches(name);
+  /**
+   * Returns the most specific entry that blocks a name, which is in lower case and has no final dot. If a query for
+   * `alias` has led to the name, the exceptions for `alias` count too.
+   */
+  blocker(name: string, alias = ''): api.BlockEntry | undefined {
+    const matches = [...this.#matches(name), ...this.#matches(alias).filter(isException)];
     const found = matches.find((each) => findException(each, matches) === undefined);
     return found && toEntry(found);
   }

@@ -77,3 +77,20 @@ test('a blocked query is refused although its parts arrive at long intervals', a
   client.end(QUERY.subarray(2));
   assert.equal(Buffer.concat(await client.toArray()).toString(), '\0\x02no');
 });
+
+test('a blocked query does not pass behind the bytes of another protocol', async () => {
+  const echo = await listen(createServer((socket) => socket.on('error', () => {}).pipe(socket)));
+  const refuseBlocked = (query: Buffer) => (query.includes('example') ? Buffer.from('no') : undefined);
+  const proxy = createServer({ allowHalfOpen: true }, (client) =>
+    serveConnection({
+      ...{ client, resolve: () => undefined, rulesOf: () => undefined },
+      ...{ isFiltered: true, refuseBlocked, connect: () => connect(echo, HOST) },
+    }),
+  );
+  const client = connect(await listen(proxy), HOST);
+  const other = Buffer.from('\0\x10a VPN says hello');
+  client.write(other);
+  assert.deepEqual(await once(client, 'data'), [other]);
+  client.write(QUERY);
+  await assert.rejects(once(client, 'data'), { code: 'ECONNRESET' });
+});

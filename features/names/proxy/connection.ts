@@ -28,7 +28,9 @@ export interface ConnectionOptions {
   resolve: Resolve;
   /** Returns the refusal of a query whose name is on a block list, else undefined. */
   refuseBlocked?: (query: Buffer) => Buffer | undefined;
-  /** Whether domains are blocked. A query that arrives slowly must then not pass as another protocol. */
+  /** Returns what the client gets for a server's response, whose name may be an alias of a blocked one. */
+  filterBlocked?: (response: Buffer) => Buffer;
+  /** Whether domains are blocked. A query must then not pass as another protocol. */
   isFiltered?: boolean;
   /**
    * Returns the container's DNS rules, if it has any. The container may then send nothing but queries that they allow.
@@ -112,8 +114,16 @@ class Connection {
         this.#setProtocol(isQueryStart(this.#firstBytes) ? 'DNS' : 'other');
       return;
     }
-    if (this.#protocol === 'other') this.#forward(bytes);
-    else for (const query of this.#queries.add(bytes)) this.#query(query);
+    if (this.#protocol === 'DNS') for (const query of this.#queries.add(bytes)) this.#query(query);
+    else if (this.#completesBlockedQuery(bytes)) reset(this.#options.client);
+    else this.#forward(bytes);
+  }
+
+  /** A DNS server reads a stream as messages whatever its first bytes are, so a later message could still be a query. */
+  #completesBlockedQuery(bytes: Buffer): boolean {
+    const { isFiltered, refuseBlocked } = this.#options;
+    const isBlocked = (message: Buffer): boolean => refuseBlocked?.(message.subarray(PREFIX)) !== undefined;
+    return isFiltered === true && this.#queries.add(bytes).some(isBlocked);
   }
 
   #setProtocol(protocol: 'DNS' | 'other'): void {
@@ -196,12 +206,18 @@ class Connection {
   /** Forwards only complete responses of the server, because this process sends its own responses between them. */
   #fromServer(bytes: Buffer): void {
     const { client } = this.#options;
-    const rules = this.#rules;
     if (this.#protocol === 'unknown') this.#setProtocol('other');
-    const pieces = this.#protocol === 'DNS' ? this.#responses.add(bytes) : [bytes];
-    if (rules !== undefined) for (const response of pieces) report(response.subarray(PREFIX), rules);
-    if (this.#protocol === 'DNS')
-      for (const response of pieces) this.#options.onResponse?.(response.subarray(PREFIX));
+    const pieces =
+      this.#protocol === 'DNS' ? this.#responses.add(bytes).map((each) => this.#accept(each)) : [bytes];
     for (const piece of pieces) send(client, piece, this.#server ?? client);
+  }
+
+  /** Reports a response, and returns the message that the client gets for it. Both begin with their length. */
+  #accept(message: Buffer): Buffer {
+    const { filterBlocked, onResponse } = this.#options;
+    const [response, rules] = [message.subarray(PREFIX), this.#rules];
+    if (rules !== undefined) report(response, rules);
+    onResponse?.(response);
+    return withLength(filterBlocked?.(response) ?? response);
   }
 }

@@ -79,21 +79,6 @@ test("if Docker forwards through the container's device, it gets every query, an
   assert.throws(() => socket.address(), { code: 'ERR_SOCKET_DGRAM_NOT_RUNNING' });
 });
 
-test("queries to other servers than Docker's are not sent from the container, which could forge the answers", async (context) => {
-  const server = createSocket('udp4', (query, { port }) => server.send(responseTo(query), port, HOST));
-  context.after(() => void server.close());
-  await once(server.bind(0, HOST), 'listening');
-  const openDatagrams = context.mock.fn(() => createSocket('udp4'));
-  const { ask, replies } = open(
-    context,
-    { docker: '127.0.0.11', port: server.address().port, openDatagrams },
-    { ...DENIED, isAllowed: () => true },
-  );
-  ask('a.example');
-  await until('the answer', () => replies.length > 0);
-  assert.equal(openDatagrams.mock.callCount(), 0);
-});
-
 test('the last 64 queries wait for the labels of a container', (context) => {
   let isWaiting = true;
   const { dns, ask, replies } = open(context, { isWaiting: () => isWaiting });

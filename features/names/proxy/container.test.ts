@@ -102,7 +102,7 @@ before(async () => {
       if (isBroken) throw new Error('an unexpected state');
       return isRestricted ? servers.map((server) => ({ server, rules })) : [];
     },
-    openDatagrams: () => reach(() => createSocket('udp4')),
+    openDatagrams: (to) => (to === DOCKER ? reach(() => createSocket('udp4')) : undefined),
     connect: (host) => reach(() => connect({ host, port })),
   });
   await once(server.listen(0, LOCAL), 'listening');

@@ -14,10 +14,10 @@
  * A container can send queries before weir knows its Docker labels, and so its rules. Those that no rule allows yet are
  * "held" until `resume`.
  */
-import type { Socket as Datagrams } from 'node:dgram';
+import type { Socket as DatagramSocket } from 'node:dgram';
 import type { Server, Socket } from 'node:net';
 import { TCP, UDP } from '../../../base/core/index.ts';
-import { resetIfAborted } from '../../../base/kernel/index.ts';
+import { type Datagrams, resetIfAborted } from '../../../base/kernel/index.ts';
 import { answerQuery, answerWithAll, type Resolve } from './answer.ts';
 import { HEADER, isFailure, parseQuestion, refusalResponse } from './message.ts';
 import {
@@ -52,7 +52,7 @@ export interface Route {
 
 export interface ContainerDnsOptions {
   /** The sockets that receive the container's queries. They are closed with this object. */
-  sockets?: { datagrams?: Datagrams | undefined; server: Server };
+  sockets?: { datagrams?: DatagramSocket | undefined; server: Server };
   /** Whether Docker itself resolves a name for the container. */
   isOfDocker?: (name: string) => boolean;
   /** Whether Docker may resolve further names without a dot, as those of a swarm. */
@@ -61,6 +61,8 @@ export interface ContainerDnsOptions {
   resolve: Resolve;
   /** Returns the refusal of a query whose name is on a block list, unless `isLocal` says that it names a container. */
   refuseBlocked?: (query: Buffer, client: Client, isLocal: () => boolean) => Buffer | undefined;
+  /** Returns what the container gets for a server's response, whose name may be an alias of a blocked one. */
+  filterBlocked?: (response: Buffer, client: Client) => Buffer;
   /**
    * Returns the addresses of all containers with a name (its replicas) if other hosts have some of them, null if it
    * does not exist, else undefined.
@@ -86,10 +88,10 @@ export interface ContainerDnsOptions {
    */
   routesOf: (protocol: number) => readonly Route[];
   /**
-   * Opens a socket for queries to Docker's server; `connect` opens a connection to any server. Both throw if the
-   * container has ended.
+   * Opens a socket for queries to a server, unless one of the host will do; `connect` opens a connection. Both throw if
+   * the container has ended.
    */
-  openDatagrams?: () => Datagrams;
+  openDatagrams?: (server: string) => Datagrams | undefined;
   connect: (server: string) => Socket;
   /** Called once for each answered query that is not refused, before the container gets the response. */
   onResponse?: (response: Buffer, client: Client) => void;
@@ -117,10 +119,8 @@ export class ContainerDns {
 
   constructor(options: ContainerDnsOptions) {
     this.#options = options;
-    const { docker, openDatagrams, port, sockets } = options;
-    const open = (server: string): Datagrams | undefined =>
-      server === docker ? openDatagrams?.() : undefined;
-    this.#upstreams = new Upstreams({ port, open });
+    const { openDatagrams, port, sockets } = options;
+    this.#upstreams = new Upstreams({ port, open: (server) => openDatagrams?.(server) });
     if (sockets === undefined) return;
     const { datagrams, server } = sockets;
     datagrams?.on('message', (query, client) => this.receive(query, client));
@@ -165,7 +165,7 @@ export class ContainerDns {
     const pass = (response: Buffer): void => {
       if (!isAnswered) this.#reportForwarded(response, client);
       isAnswered = true;
-      reply(response);
+      reply(this.#filter(response, client));
     };
     if (result === undefined) this.#hold(() => this.handleDatagram(query, port, reply));
     else if (Buffer.isBuffer(result)) reply(result);
@@ -240,6 +240,10 @@ export class ContainerDns {
     const { isOfDocker, refuseBlocked, resolve } = this.#options;
     const isLocal = (): boolean => isOfDocker?.(name) === true || answerQuery(query, resolve) !== undefined;
     return refuseBlocked?.(query, client, isLocal);
+  }
+
+  #filter(response: Buffer, client: Client): Buffer {
+    return this.#options.filterBlocked?.(response, client) ?? response;
   }
 
   #isForDocker(name: string): boolean {
@@ -323,7 +327,7 @@ export class ContainerDns {
   #forward(message: Buffer, client: Socket, [route, ...others]: readonly Route[]): void {
     const deliver = (response: Buffer): void => {
       this.#reportForwarded(response, connectedClient(client));
-      send(client, withLength(response), client);
+      send(client, withLength(this.#filter(response, connectedClient(client))), client);
       this.#countPending(client, -1);
     };
     if (route !== undefined && answerItself(message.subarray(PREFIX), route.rules, false, deliver)) return;

@@ -44,7 +44,7 @@ export interface DatagramOptions extends Pick<UpstreamsOptions, 'open'> {
   rulesOf: (client: string, server: string) => NameRules | undefined;
   /** It is closed with this object. */
   relay?: Relay;
-  blockedNames?: Pick<BlockedNames, 'refuse'>;
+  blockedNames?: Pick<BlockedNames, 'filter' | 'refuse'>;
   /** Returns the object that answers the query if `server` is the container's gateway, else undefined. */
   gatewayOf?: (client: string, server: string) => Pick<ContainerDns, 'handleDatagram'> | undefined;
   /** Called with each response of a server before the container gets it. */
@@ -119,13 +119,15 @@ export class DatagramProxy {
       return;
     }
     this.#use(server);
+    const filter = (response: Buffer): Buffer =>
+      this.#options.blockedNames?.filter(response, ends) ?? response;
     if (rules === undefined) {
-      this.#options.relay?.send(query, ends, reply);
+      this.#options.relay?.send(query, ends, (response) => reply(filter(response)));
       return;
     }
     const pass = (response: Buffer): void => {
       this.#options.onResponse?.(response, ends);
-      reply(response);
+      reply(filter(response));
     };
     this.#upstreams.send(query, { client: client.address, server, rules, reply: pass });
   }

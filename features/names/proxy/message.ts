@@ -153,6 +153,12 @@ export function isPlainQuery(message: Buffer): boolean {
   return (message.readUInt16BE(2) & FLAG.response) === 0 && message.readUInt16BE(6) === 0;
 }
 
+/** Whether the header is that of a query with one question, which other protocols on port 53 do not have. */
+export function isStandardQuery(message: Buffer): boolean {
+  if (message.length < HEADER) return false;
+  return (message.readUInt16BE(2) & (FLAG.response | FLAG.opcode)) === 0 && message.readUInt16BE(4) === 1;
+}
+
 /** Returns a copy of a message with another ID. */
 export function withId(message: Buffer, id: number): Buffer {
   const copy = Buffer.allocUnsafe(message.length);

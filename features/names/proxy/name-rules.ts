@@ -55,6 +55,14 @@ export interface QueryEnds {
   protocol: typeof TCP | typeof UDP;
 }
 
+/** Returns a function that completes the ends of a query from the address `client` to a server. */
+export function endsBetween(
+  client: string,
+  server: QueryEnds['server'],
+): (from: { port: number; protocol: QueryEnds['protocol'] }) => QueryEnds {
+  return ({ port, protocol }) => ({ client: { address: client, port }, server, protocol });
+}
+
 /** Returns whether a query may be forwarded: it is allowed, or audit mode is on. Reports one that is not allowed. */
 export function passes(name: string, rules: NameRules, client: ClientPort): boolean {
   if (rules.isAllowed(name)) return true;

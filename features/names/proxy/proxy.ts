@@ -34,7 +34,7 @@ export interface Address {
 }
 
 export interface DnsProxyOptions {
-  blockedNames?: Pick<BlockedNames, 'isActive' | 'refuse'>;
+  blockedNames?: Pick<BlockedNames, 'filter' | 'isActive' | 'refuse'>;
   /** Returns the function that resolves names for the container with this address. */
   resolverOf: (client: string) => Resolve;
   /** Returns the DNS rules of a container for a server; undefined if it has none. */
@@ -118,6 +118,7 @@ export class DnsProxy {
     const { blockedNames } = this.#options;
     serveConnection({
       refuseBlocked: (query) => blockedNames?.refuse(query, { ...ends, protocol: TCP }),
+      filterBlocked: (response) => blockedNames?.filter(response, { ...ends, protocol: TCP }) ?? response,
       isFiltered: blockedNames?.isActive === true,
       onResponse: (response) => this.#options.onResponse?.(response, { ...ends, protocol: TCP }),
       client: socket,
