@@ -13,8 +13,8 @@ import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { type Client, CommandError } from '../base/command/index.ts';
-import type { api, OperationId } from '../base/core/index.ts';
-import { coverageLines, readHistory, suggestionCoverage } from '../observe/cli.ts';
+import type { api } from '../base/core/index.ts';
+import { READS } from '../features/page/index.ts';
 
 /** scripts/runtime-files finds the files by these paths. */
 const FILES = new Map([
@@ -24,35 +24,6 @@ const FILES = new Map([
   ['licenses.txt', { path: '../page/licenses.txt', type: 'text/plain' }],
 ]);
 
-/** Produces the response to a call of the page. `seconds` is the period that the user has chosen there. */
-type Answer = (client: Client, seconds: number) => Promise<unknown>;
-
-/** Returns an `Answer` that calls an operation without parameters, and passes its response on unchanged. */
-const forwardedCall =
-  (operation: OperationId): Answer =>
-  (client) =>
-    client.call(operation);
-
-/** Returns the history, with the same sentences on the time that it covers as the commands print. */
-const history: Answer = async (client, seconds) => {
-  const found = await readHistory(client, seconds);
-  return { ...found, coverage: coverageLines(found, seconds) };
-};
-
-/** The calls that the page may make, by path. Of the browser's query string, only `seconds` reaches the agent. */
-const CALLS = new Map<string, Answer>([
-  ['v1/connections', forwardedCall('listOpenConnections')],
-  ['v1/containers', forwardedCall('listContainers')],
-  ['v1/endpoints', (client) => client.call('listEndpoints', { query: { scope: 'cluster' } })],
-  ['v1/flows/hosts', forwardedCall('flowHosts')],
-  ['v1/history', history],
-  ['v1/nodes', forwardedCall('listNodes')],
-  ['v1/policy', forwardedCall('getPolicy')],
-  ['v1/policy/suggestions', (client, seconds) => client.call('suggestPolicy', { query: { seconds } })],
-  ['v1/policy/suggestions/coverage', (client, seconds) => suggestionCoverage(client, seconds)],
-  ['v1/services', forwardedCall('listServices')],
-  ['v1/status', forwardedCall('getStatus')],
-]);
 const FLOWS: api.FlowQuery = { follow: true, last: 5000 };
 const DENIALS: api.FlowQuery = { allow: [{ verdict: ['DROPPED', 'AUDIT'] }], last: 5000 };
 
@@ -121,12 +92,12 @@ async function streamFlows(client: Client, response: ServerResponse): Promise<vo
 }
 
 async function serve(client: Client, path: string, query: string, response: ServerResponse): Promise<void> {
-  const [file, call] = [FILES.get(path), CALLS.get(path)];
+  const [file, call] = [FILES.get(path), READS.get(path)];
   if (path === 'v1/flows') return streamFlows(client, response);
   if (file !== undefined)
     return send(response, 200, await readFile(new URL(file.path, import.meta.url)), file.type);
   if (call === undefined) return send(response, 404, 'weir ui does not serve this path\n');
-  const answer = await call(client, Number(new URLSearchParams(query).get('seconds') ?? 3600));
+  const answer = await call(client, new URLSearchParams(query));
   send(response, 200, JSON.stringify(answer), 'application/json');
 }
 

@@ -1,0 +1,2 @@
+/** The web page's way to the agent. */
+export { CHANGES, READS } from './calls.ts';
