@@ -3984,6 +3984,12 @@ components:
             items: { $ref: '#/components/schemas/ProtectedRule' },
             description: 'What allowing it adds',
           }
+        denies:
+          {
+            type: array,
+            items: { $ref: '#/components/schemas/ProtectedRule' },
+            description: 'What denying it adds; empty for the entry outside',
+          }
         note: { type: string, description: 'Why it cannot be allowed, or what else to know' }
     Review:
       type: object

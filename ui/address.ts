@@ -20,6 +20,9 @@ export function linkTo(values: Parameters): string {
   return `#${new URLSearchParams(entries).toString()}`;
 }
 
+/** Returns the link to the view of a container, or of a service as PROJECT/SERVICE. */
+export const containerLink = (name: string): string => linkTo({ view: 'container', name });
+
 export function useAddress(): Address {
   const [values, setValues] = useState(read);
   useEffect(() => {

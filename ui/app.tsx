@@ -1,26 +1,52 @@
 /**
- * The frame of the web page of `weir ui`: the navigation between its five views, notices about the connection to the
- * agent, and the current view. All views draw from one `Live` object (live.ts), and keep their filters in the URL.
+ * The frame of the web page: the login, the navigation between its views, and notices about the connection to the agent.
+ * All views keep their filters in the URL.
  */
 import type { JSX } from 'preact';
-import { useLayoutEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
+import type { api } from '../base/core/index.ts';
 import { linkTo, useAddress } from './address.ts';
+import { ChangesProvider } from './changes.tsx';
+import { errorMessage, get, loginEvents, open, type Session } from './http.ts';
 import type { Live } from './live.ts';
 import { clockText, counted } from './model/flow-text.ts';
-import { ContainersView } from './views/containers.tsx';
+import { Empty } from './parts.tsx';
+import { useRead } from './reads.ts';
+import { ContainerView } from './views/container.tsx';
 import { FlowsView } from './views/flows.tsx';
 import { HostsView } from './views/hosts.tsx';
+import { Login } from './views/login.tsx';
 import { MapView } from './views/map.tsx';
-import { Badge } from './parts.tsx';
-import { PolicyView } from './views/policy.tsx';
+import { ReviewView } from './views/review.tsx';
+import { RulesView } from './views/rules.tsx';
+import { ServerView, SLOW_POLL_MS } from './views/server.tsx';
 
+/** `icon` is a path in a square of 24 units. Views without one have no tab. Those that are `isLive` need the flows. */
 const VIEWS = [
-  { name: '', title: 'Map', View: MapView },
-  { name: 'flows', title: 'Flows', View: FlowsView },
-  { name: 'containers', title: 'Containers', View: ContainersView },
-  { name: 'hosts', title: 'Hosts', View: HostsView },
-  { name: 'policy', title: 'Policy', View: PolicyView },
-] as const;
+  { name: '', title: 'Server', View: ServerView, icon: 'M4 4h16v7H4zM4 13h16v7H4zM7 7.5h2M7 16.5h2' },
+  { name: 'review', title: 'Review', View: ReviewView, icon: 'M4 13l2-8h12l2 8v6H4zM4 13h5l1 2h4l1-2h5' },
+  {
+    name: 'map',
+    title: 'Map',
+    View: MapView,
+    isLive: true,
+    icon: 'M3 9h6v6H3zM15 3h6v6h-6zM15 15h6v6h-6zM9 12h3M15 6h-3v12h3',
+  },
+  { name: 'flows', title: 'Flows', View: FlowsView, isLive: true, icon: 'M4 8h15l-4-4M20 16H5l4 4' },
+  {
+    name: 'rules',
+    title: 'Rules',
+    View: RulesView,
+    icon: 'M12 3l8 3v6c0 5-4 8-8 9-4-1-8-4-8-9V6zM9 12l2 2 4-4',
+  },
+  { name: 'container', title: 'Container', View: ContainerView },
+  { name: 'hosts', title: 'Hosts', View: HostsView, isLive: true },
+];
+const HEALTH = {
+  ok: ['allowed', 'Ok'],
+  warning: ['audited', 'Warning'],
+  failure: ['denied', 'Failure'],
+} as const;
 
 /** Returns the notices above the view. `connection` is the stream of flows; `lost` counts flows that the page has missed. */
 function listProblems({ connection, problem, inventoryProblem, silentHosts, lost }: Live): string[] {
@@ -64,40 +90,92 @@ function ThemeButton(): JSX.Element {
     localStorage.setItem('theme', theme);
   }, [theme]);
   const isDark = theme === '' ? matchMedia('(prefers-color-scheme: dark)').matches : theme === 'dark';
+  const title = `${isDark ? 'Light' : 'Dark'} theme`;
   return (
-    <button onClick={() => setTheme(isDark ? 'light' : 'dark')}>{isDark ? 'Light' : 'Dark'} theme</button>
+    <button
+      class="plain-button"
+      aria-label={title}
+      title={title}
+      onClick={() => setTheme(isDark ? 'light' : 'dark')}
+    >
+      <svg viewBox="0 0 24 24" aria-hidden="true">
+        <path d="M12 4a8 8 0 100 16 8 8 0 000-16zM12 4v16M12 8h6M12 12h8M12 16h6" />
+      </svg>
+    </button>
   );
 }
 
-export function App({ live }: { live: Live }): JSX.Element {
+function Health(): JSX.Element | null {
+  const { value, problem } = useRead<api.Status>('v1/status', SLOW_POLL_MS);
+  if (value === undefined && problem === undefined) return null;
+  const [look, text] = value ? HEALTH[value.state] : ['denied', 'No agent'];
+  return (
+    <a class={`badge ${look}`} href={linkTo({ view: 'hosts' })} aria-label={`Status: ${text}`}>
+      {text}
+    </a>
+  );
+}
+
+function Tabs({ current }: { current: string }): JSX.Element {
+  const waiting = useRead<api.Review>('v1/review').value?.entries.length ?? 0;
+  return (
+    <nav class="views" aria-label="Views">
+      {VIEWS.filter(({ icon }) => icon).map(({ name, title, icon }) => (
+        <a href={linkTo({ view: name })} aria-current={name === current ? 'page' : undefined}>
+          <svg viewBox="0 0 24 24" aria-hidden="true">
+            <path d={icon} />
+          </svg>
+          {title} {name === 'review' && waiting > 0 && <span class="count">{waiting}</span>}
+        </a>
+      ))}
+    </nav>
+  );
+}
+
+/** Loads the page again afterwards, so that nothing of the server stays in the browser. */
+function logOut(): void {
+  const headers = { 'content-type': 'application/json', 'weir-page': '1' };
+  void open('logout', { method: 'POST', headers, body: '{}' }).finally(() => location.reload());
+}
+
+function Frame({ live, session }: { live: Live; session: Session }): JSX.Element {
   const address = useAddress();
+  const current = VIEWS.find(({ name }) => name === address.values['view']) ?? VIEWS[0]!;
   // `live` is changed in place, so a counter makes the page draw again
   const [, setDraws] = useState(0);
-  live.onChange = () => setDraws((count) => count + 1);
-  const current = VIEWS.find(({ name }) => name === address.values['view']) ?? VIEWS[0];
-  document.title = `${current.title} · weir`;
+  live.onChange = () => current.isLive && setDraws((count) => count + 1);
+  if (current.isLive) live.start();
+  document.title = `${address.values['name'] ?? current.title} · weir`;
   return (
-    <>
+    <ChangesProvider canChange={session.role === 'admin'}>
       <header>
         <h1>weir</h1>
-        <nav aria-label="Views">
-          {VIEWS.map(({ name, title }) => (
-            <a href={linkTo({ view: name })} aria-current={name === current.name ? 'page' : undefined}>
-              {title}
-            </a>
-          ))}
-        </nav>
-        {live.connection === 'live' ? (
-          <Badge outcome="allowed" text="live" />
-        ) : (
-          <Badge outcome="audited" text="connecting" />
-        )}
+        <Tabs current={current.name === 'container' ? '' : current.name} />
+        {session.role === 'viewer' && <span class="badge">read-only</span>}
+        <Health />
         <ThemeButton />
+        {session.hasLogin && (
+          <button class="small" onClick={logOut}>
+            Log out
+          </button>
+        )}
       </header>
       <main>
-        <Notices live={live} />
+        {current.isLive && <Notices live={live} />}
         <current.View live={live} address={address} />
       </main>
-    </>
+    </ChangesProvider>
   );
+}
+
+export function App({ live }: { live: Live }): JSX.Element | null {
+  // The session, or why it cannot be read.
+  const [session, setSession] = useState<Session | string>();
+  useEffect(() => {
+    void get<Session>('session').catch(errorMessage).then(setSession);
+    loginEvents.addEventListener('ended', () => location.reload());
+  }, []);
+  if (session === undefined) return null;
+  if (typeof session === 'string') return <Empty title={session} />;
+  return session.role === null ? <Login onLogin={setSession} /> : <Frame live={live} session={session} />;
 }

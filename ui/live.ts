@@ -1,10 +1,11 @@
 /**
- * The data of the web page of `weir ui`. `Live` keeps a copy of the agent's state in the browser: it reads flows as a
- * stream, and polls containers, services, rules and hosts. It reconnects when the agent restarts, and redraws the page
+ * The data of the views Map, Flows and Hosts. `Live` keeps a copy of the agent's state in the browser: it reads flows as a
+ * stream, and polls containers and hosts. It reconnects when the agent restarts, and redraws the page
  * at most a few times a second, however many flows arrive.
  */
 import type { api } from '../base/core/index.ts';
 import { type Answer, HistoryReader } from './history.ts';
+import { errorMessage, get, open } from './http.ts';
 import { openLinks } from './model/open-links.ts';
 import { Traffic } from './model/traffic.ts';
 
@@ -22,28 +23,12 @@ const RETRY_MS = 1000;
 /** What the page polls about the cluster, apart from traffic. */
 export interface Inventory {
   endpoints: api.Endpoint[];
-  services: api.Service[];
-  rules: api.Rule[];
   nodes: api.Node[];
   hosts: api.FlowHost[];
   status: api.Status;
 }
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-export const errorMessage = (error: unknown): string =>
-  error instanceof Error ? error.message : String(error);
-
-async function open(path: string): Promise<Response> {
-  const response = await fetch(path).catch(() => {
-    throw new Error('weir ui has ended. Start it again, and open the address that it prints');
-  });
-  if (!response.ok) throw new Error((await response.text()).trim());
-  return response;
-}
-
-export async function get<T>(path: string): Promise<T> {
-  return (await (await open(path)).json()) as T;
-}
 
 export class Live {
   readonly traffic = new Traffic();
@@ -69,6 +54,7 @@ export class Live {
   readonly silentHosts = new Map<string, string>();
   onChange = (): void => {};
 
+  #isStarted = false;
   #isDrawPending = false;
   #connectionsDueMs = 0;
   /** The host's clock minus the browser's, which may run on another machine. */
@@ -81,7 +67,10 @@ export class Live {
     return Date.now() + this.#clockOffset;
   }
 
+  /** Begins to read. Idempotent. */
   start(): void {
+    if (this.#isStarted) return;
+    this.#isStarted = true;
     void this.#follow();
     void this.#poll();
     setInterval(() => this.#changed(), RATE_MS);
@@ -121,15 +110,13 @@ export class Live {
 
   async #readInventory(): Promise<void> {
     try {
-      const [{ endpoints }, services, { rules }, nodes, hosts, status] = await Promise.all([
+      const [{ endpoints }, nodes, hosts, status] = await Promise.all([
         get<api.ClusterEndpoints>('v1/endpoints'),
-        get<api.Service[]>('v1/services'),
-        get<api.Policy>('v1/policy'),
         get<api.Node[]>('v1/nodes'),
         get<api.FlowHost[]>('v1/flows/hosts'),
         get<api.Status>('v1/status'),
       ]);
-      this.inventory = { endpoints, services, rules, nodes, hosts, status };
+      this.inventory = { endpoints, nodes, hosts, status };
       this.traffic.setHosts(nodes);
       this.inventoryProblem = undefined;
     } catch (error) {
@@ -169,7 +156,8 @@ export class Live {
     for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
       const lines = (rest + chunk.value).split('\n');
       rest = lines.pop() ?? '';
-      for (const line of lines) this.#take(JSON.parse(line) as api.FlowRecord, known);
+      // An empty line only keeps a proxy from closing an idle stream.
+      for (const line of lines.filter(Boolean)) this.#take(JSON.parse(line) as api.FlowRecord, known);
       this.#changed();
     }
   }

@@ -1,13 +1,12 @@
 /**
- * The page of `weir ui`. It runs in the browser and only reads: flows as a stream, the history and all else by polling.
+ * weir's web page. It runs in the browser, reads flows as a stream and all else by polling, and changes rules through the
+ * routes of the commands.
  *
  * Guarantees: text from containers is never read as markup. Memory is bounded, however long the page is open.
- * Note: imports only types from other folders.
+ * Note: of other folders, it imports only types and files that do not need Node.js.
  */
 import { render } from 'preact';
 import { App } from './app.tsx';
 import { Live } from './live.ts';
 
-const live = new Live();
-render(<App live={live} />, document.querySelector('#app')!);
-live.start();
+render(<App live={new Live()} />, document.querySelector('#app')!);

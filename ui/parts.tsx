@@ -4,9 +4,11 @@
  */
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { api } from '../base/core/index.ts';
 import type { Address } from './address.ts';
 import type { Live } from './live.ts';
 import type { Outcome } from './model/flow-text.ts';
+import { distanceText } from './model/times.ts';
 
 export interface ViewProps {
   live: Live;
@@ -29,7 +31,8 @@ export function Snippet({ title, text }: { title: string; text: string }): JSX.E
   const [copied, setCopied] = useState('');
   const code = useRef<HTMLPreElement>(null);
   const copy = (): void => {
-    navigator.clipboard.writeText(text).then(
+    // A page without TLS has no clipboard.
+    (navigator.clipboard?.writeText(text) ?? Promise.reject(new Error('no clipboard'))).then(
       () => setCopied(text),
       () => getSelection()?.selectAllChildren(code.current!),
     );
@@ -56,18 +59,89 @@ export function Empty({ title, children }: { title: string; children?: Component
   );
 }
 
-const FIRST_STEPS = `docker network create -d weir --ipam-driver weir demo
-docker run -d --name web --network demo -l weir.ingress=client:80 nginx
-docker run --rm --name client --network demo busybox wget -qO- web
-docker run --rm --name other --network demo busybox wget -T 3 -qO- web`;
-
-export function NoContainers({ live }: { live: Live }): JSX.Element {
-  if (live.inventory === undefined) return <Empty title="Waiting for the agent" />;
+export function NoContainers({ live, isKnown = false }: { live: Live; isKnown?: boolean }): JSX.Element {
+  if (!isKnown && live.inventory === undefined) return <Empty title="Waiting for the agent" />;
   return (
     <Empty title="No containers yet">
-      <p>Containers appear here as soon as they run on a network of weir.</p>
-      <Snippet title="Try one allowed and one denied connection" text={FIRST_STEPS} />
+      {isKnown ? (
+        <p>Start a container or a Compose project as usual, and it appears here.</p>
+      ) : (
+        <p>
+          Containers appear here once they <a href="#">learn or have rules</a>, or run on a network of weir.
+        </p>
+      )}
     </Empty>
+  );
+}
+
+/** Stands in for an answer that has not arrived, or says why it cannot be read. */
+export function Loading({ read: { problem } }: { read: { problem?: string } }): JSX.Element {
+  if (problem === undefined) return <p class="muted loading">Loading…</p>;
+  return <p class="note denied loading">{problem}. The page keeps trying.</p>;
+}
+
+export function Notes({ texts }: { texts: readonly string[] }): JSX.Element {
+  return (
+    <>
+      {texts.map((text) => (
+        <p class="note">{text}</p>
+      ))}
+    </>
+  );
+}
+
+/** Names the hosts that have not answered. `what` is missing of them. */
+export function Unavailable({
+  hosts,
+  what,
+}: {
+  hosts: readonly api.UnavailableHost[];
+  what: string;
+}): JSX.Element {
+  return (
+    <Notes texts={hosts.map(({ node, reason }) => `The ${what} of host ${node} are missing: ${reason}`)} />
+  );
+}
+
+/** The state of one direction of a container, as `weir ps` has it. */
+export function State({ state }: Pick<api.ContainerDirection, 'state'>): JSX.Element {
+  const looks: Record<string, string> = {
+    restricted: 'allowed',
+    learning: 'learning',
+    cut: 'denied',
+    open: 'audited',
+  };
+  return <span class={`badge ${looks[state] ?? ''}`}>{state}</span>;
+}
+
+export function Time({ value }: { value: string }): JSX.Element {
+  return (
+    <time dateTime={value} title={new Date(value).toLocaleString()}>
+      {distanceText(value)}
+    </time>
+  );
+}
+
+/** Shows the first items of a list, and further ones on demand. */
+export function More<T>({
+  items,
+  limit,
+  show,
+}: {
+  items: readonly T[];
+  limit: number;
+  show(item: T): JSX.Element;
+}): JSX.Element {
+  const [count, setCount] = useState(limit);
+  return (
+    <>
+      {items.slice(0, count).map((item) => show(item))}
+      {items.length > count && (
+        <button class="link more" onClick={() => setCount(count + 10 * limit)}>
+          Show more ({(items.length - count).toLocaleString('en')})
+        </button>
+      )}
+    </>
   );
 }
 

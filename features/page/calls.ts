@@ -28,6 +28,12 @@ const history: Read = async (client, query) => {
   return { ...found, coverage: coverageLines(found, secondsIn(query)) };
 };
 
+const activity: Read = async (client, query) => {
+  const seconds = secondsIn(query);
+  const found = await client.call('getActivity', { query: { name: query.get('name') ?? '', seconds } });
+  return { ...found, coverage: coverageLines(found, seconds) };
+};
+
 /** Returns the entries of the list `manual`. Downloaded lists can have millions, so the page gets only their sizes. */
 const manualEntries: Read = async (client) => {
   const lists = await client.call('listBlockLists');
@@ -46,6 +52,7 @@ export const READS: ReadonlyMap<string, Read> = new Map<string, Read>([
   ['v1/firewall', forwarded('getFirewall')],
   ['v1/flows/hosts', forwarded('flowHosts')],
   ['v1/history', history],
+  ['v1/history/activity', activity],
   ['v1/nodes', forwarded('listNodes')],
   ['v1/policy', forwarded('getPolicy')],
   ['v1/policy/history', forwarded('getPolicyHistory')],
@@ -65,7 +72,6 @@ export const READS: ReadonlyMap<string, Read> = new Map<string, Read>([
   ],
   ['v1/protection', forwarded('getProtection')],
   ['v1/review', (client, query) => client.call('getReview', { query: { outside: query.has('outside') } })],
-  ['v1/services', forwarded('listServices')],
   ['v1/status', forwarded('getStatus')],
 ]);
 

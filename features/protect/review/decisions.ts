@@ -49,7 +49,8 @@ export function* entryViews(view: PolicyView, entries: readonly OpenEntry[]): St
   const views: api.ReviewEntry[] = [];
   for (const entry of entries) {
     const { id, kind, client, server, port, count } = entry;
-    const { allow, note } = id === OUTSIDE ? { allow: [], note: OUTSIDE_NOTE } : findChoices(view, entry);
+    const { allow, deny, note } =
+      id === OUTSIDE ? { allow: [], deny: [], note: OUTSIDE_NOTE } : findChoices(view, entry);
     const times = { firstSeen: timeText(entry.firstSeen), lastSeen: timeText(entry.lastSeen) };
     views.push({
       id,
@@ -60,6 +61,7 @@ export function* entryViews(view: PolicyView, entries: readonly OpenEntry[]): St
       ...times,
       count,
       allows: allow.map(lineView),
+      denies: deny.map(lineView),
       ...(note && { note }),
     });
     yield;

@@ -1,11 +1,11 @@
 /**
- * The view "Policy" of `weir ui`: the rules that would allow the observed connections and nothing else, as `weir policy
+ * The tab "Suggested" of the view "Rules": the rules that would allow the observed connections and nothing else, as `weir policy
  * suggest` writes them. It shows them as labels or as a policy file, ready to copy.
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { api } from '../../base/core/index.ts';
-import { get, errorMessage } from '../live.ts';
+import { get, errorMessage } from '../http.ts';
 import { forShell, labelFlags, nameFor, serviceLines } from '../model/quote.ts';
 import { Choice, Empty, PERIODS, addressSeconds, sentences, Snippet, type ViewProps } from '../parts.tsx';
 
@@ -61,7 +61,7 @@ function Suggestions({ all, form }: { all: api.PolicySuggestion[]; form: string 
   );
 }
 
-export function PolicyView({ live, address }: ViewProps): JSX.Element {
+export function SuggestionsView({ address }: ViewProps): JSX.Element {
   // the suggestions, or a text to show in their place
   const [answer, setAnswer] = useState<api.PolicySuggestion[] | string>('Loading…');
   const [coverage, setCoverage] = useState<string[]>([]);
@@ -77,7 +77,7 @@ export function PolicyView({ live, address }: ViewProps): JSX.Element {
       .catch((error) => [`the covered time is not known: ${errorMessage(error)}`])
       .then((lines) => isCurrent && setCoverage(lines));
     return () => void (isCurrent = false);
-  }, [seconds, round, live.connection === 'lost']);
+  }, [seconds, round]);
   return (
     <>
       <div class="toolbar">

@@ -1,0 +1,127 @@
+/** Turns the rules in force into lines for people, each with its origin: a label, learning, the review, or an import. */
+import type { api } from '../../base/core/index.ts';
+// past the index: the index needs Node.js
+import { Selector } from '../../policy/resolve/selector.ts';
+import { ruleName } from './flow-text.ts';
+
+export interface RuleLine {
+  direction: 'ingress' | 'egress';
+  effect: 'allow' | 'deny' | 'hide';
+  text: string;
+  origin: string;
+  /** The ID of the decision in the review. */
+  decision?: string;
+  until?: string;
+}
+
+const FIELDS = [
+  ['ingressDeny', 'ingress', 'deny'],
+  ['ingress', 'ingress', 'allow'],
+  ['egressDeny', 'egress', 'deny'],
+  ['egress', 'egress', 'allow'],
+] as const;
+const OWN_LABEL = /^container:(weir\.(ingress|egress)(-deny)?)=(.*)$/s;
+
+const labelsOf = (rule: api.Rule): string[] => (rule['labels'] ?? []) as string[];
+const hasLabel = (rule: api.Rule, start: string): boolean =>
+  labelsOf(rule).some((label) => label.startsWith(start));
+
+/** Whether a rule is one that `weir protect` stores. Its route has them as entries, which are easier to read. */
+export const isOfProtect = (rule: api.Rule): boolean => hasLabel(rule, 'weir:protect=');
+
+/** Formats a part of a rule as in a YAML file, on one line. */
+export function valueText(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(valueText).join(', ')}]`;
+  if (typeof value !== 'object' || value === null)
+    return /[,[\]{}]|: |^$/.test(String(value)) ? JSON.stringify(value) : String(value);
+  return `{${Object.entries(value)
+    .map(([key, each]) => `${key}: ${valueText(each)}`)
+    .join(', ')}}`;
+}
+
+/** Returns the lines of `weir protect`. The entry `none` only marks an empty list, so it goes if the list has others. */
+export function protectedLines(rules: readonly api.ProtectedRule[]): RuleLine[] {
+  const allows = (direction: string): boolean =>
+    rules.some((rule) => rule.direction === direction && rule.action === 'allow' && rule.entry !== 'none');
+  return rules
+    .filter(({ entry, direction }) => entry !== 'none' || !allows(direction))
+    .map(({ direction, action, entry, decision, until }) => ({
+      direction,
+      effect: ({ allow: 'allow', extend: 'allow', deny: 'deny', ignore: 'hide' } as const)[action],
+      text: entry,
+      origin: decision === undefined ? 'learned' : 'decided in the review',
+      ...(decision && { decision }),
+      ...(until && { until }),
+    }));
+}
+
+/** Returns the rules of `weir protect` by their subject. */
+export function bySubject(rules: readonly api.ProtectedRule[]): [subject: string, lines: RuleLine[]][] {
+  const subjects = [...new Set(rules.map(({ subject }) => subject))].toSorted();
+  return subjects.map((name) => [name, protectedLines(rules.filter(({ subject }) => subject === name))]);
+}
+
+export function ruleOrigin(rule: api.Rule): string {
+  if (hasLabel(rule, 'weir:cut=')) return 'cut off';
+  const names = labelsOf(rule)
+    .map((label) => ruleName(label).replace(/^unspec:/, ''))
+    .join(', ');
+  return hasLabel(rule, 'weir:from=') ? names : `imported ${names}`.trim();
+}
+
+/** Returns a line for each item of a rule. An empty item allows nothing, and only turns on default deny. */
+export function importedLines(rule: api.Rule): RuleLine[] {
+  return FIELDS.flatMap(([field, direction, effect]) =>
+    ((rule[field] ?? []) as object[]).map((item) => {
+      const text = Object.keys(item).length === 0 ? 'none' : valueText(item).slice(1, -1);
+      return { direction, effect, text, origin: ruleOrigin(rule) };
+    }),
+  );
+}
+
+/** Returns the lines of a container's own labels. The policy has these only for containers of its own host. */
+export function labelLines({ identity }: api.Endpoint): RuleLine[] {
+  return identity.labels.flatMap((label) => {
+    const [, key, direction, deny, list = ''] = OWN_LABEL.exec(label) ?? [];
+    if (key === undefined) return [];
+    return {
+      direction: direction as RuleLine['direction'],
+      effect: deny ? 'deny' : 'allow',
+      text: list,
+      origin: `label ${key}`,
+    };
+  });
+}
+
+/** Whether a rule only repeats what `labelLines` shows. */
+export function isOfOwnLabel(rule: api.Rule, endpoints: readonly api.Endpoint[]): boolean {
+  const declared = labelsOf(rule).map((label) => `container:${ruleName(label)}`);
+  return declared.some(
+    (label) => OWN_LABEL.test(label) && endpoints.some(({ identity }) => identity.labels.includes(label)),
+  );
+}
+
+function selects(rule: api.Rule, { identity, containerName }: api.Endpoint): boolean {
+  if (rule['nodeSelector'] !== undefined) return false;
+  const selector = new Selector(rule['endpointSelector'] ?? {}, { isOfSubjects: true });
+  return selector.matchesLabels([...identity.labels, `weir:name=${containerName}`]);
+}
+
+/** Returns all lines that apply to the containers with these endpoints. `own` has their rules of `weir protect`. */
+export function containerLines(
+  endpoints: readonly api.Endpoint[],
+  rules: readonly api.Rule[],
+  own: readonly api.ProtectedRule[],
+): RuleLine[] {
+  const labelled = endpoints.flatMap(labelLines);
+  const others = rules.filter(
+    (rule) =>
+      !isOfProtect(rule) && !isOfOwnLabel(rule, endpoints) && endpoints.some((each) => selects(rule, each)),
+  );
+  // A direction that has a label is left to that label, so what was learned for it does not apply.
+  const hasOwnList = (direction: string): boolean =>
+    labelled.some(({ origin }) => origin === `label weir.${direction}`);
+  const applying = own.filter(({ direction, action }) => action === 'extend' || !hasOwnList(direction));
+  const lines = [...labelled, ...protectedLines(applying), ...others.flatMap(importedLines)];
+  return [...new Map(lines.map((line) => [JSON.stringify(line), line])).values()];
+}

@@ -1,0 +1,122 @@
+/** Arranges the answer of `weir ps` for the first screen: its projects, and the ports that are open to everyone. */
+import type { api } from '../../base/core/index.ts';
+
+export interface Project {
+  /** Empty for the containers without one. */
+  name: string;
+  containers: api.ListedContainer[];
+}
+
+export interface OpenPort {
+  /** Such as 443 or 53/udp. */
+  port: string;
+  /** A container's subject, or a process of the host. */
+  owner: string;
+  isContainer: boolean;
+}
+
+/** Returns the name under which rules, review and history know a container: PROJECT/SERVICE, or its own. */
+export function subjectName({ name, project, service }: api.ListedContainer): string {
+  return service === '' ? name : [project, service].filter(Boolean).join('/');
+}
+
+/** Returns the running containers of a subject. The review marks a name that looks like a domain with a slash. */
+export function membersOf(
+  subject: string,
+  containers: readonly api.ListedContainer[],
+): api.ListedContainer[] {
+  return containers.filter((each) => [subjectName(each), each.name, `/${each.name}`].includes(subject));
+}
+
+/** Returns the projects with the containers that have all words of a search. Those without a project come last. */
+export function groupProjects(containers: readonly api.ListedContainer[], search = ''): Project[] {
+  const words = search.toLowerCase().match(/\S+/g) ?? [];
+  const found = containers.filter((each) => {
+    const text = [
+      subjectName(each),
+      each.name,
+      each.node,
+      ...each.networks,
+      ...each.ports.map(({ hostPort }) => hostPort),
+    ];
+    return words.every((word) => text.join(' ').toLowerCase().includes(word));
+  });
+  const names = [...new Set(found.map(({ project }) => project))];
+  return names
+    .toSorted((a, b) => Number(a === '') - Number(b === '') || a.localeCompare(b))
+    .map((name) => ({
+      name,
+      containers: found
+        .filter(({ project }) => project === name)
+        .toSorted((a, b) => a.name.localeCompare(b.name)),
+    }));
+}
+
+export const shortPort = (port: number, protocol: string): string =>
+  protocol === 'TCP' ? String(port) : `${port}/${protocol.toLowerCase()}`;
+
+/** Lists the published ports of all hosts and the own ports of this one, if every outside address can reach them. */
+export function openPorts(
+  containers: readonly api.ListedContainer[],
+  ofHost: readonly api.FirewallPort[],
+): OpenPort[] {
+  const published = containers.flatMap((each) =>
+    each.ports
+      .filter(({ openTo }) => openTo.includes('all'))
+      .map(({ hostPort, protocol }) => ({
+        port: shortPort(hostPort, protocol),
+        owner: subjectName(each),
+        isContainer: true,
+      })),
+  );
+  // For a published port, the firewall does not know whom the container's rules admit.
+  const own = ofHost
+    .filter(
+      ({ kind, openTo }) => ['process', 'host-network', 'kernel'].includes(kind) && openTo.includes('all'),
+    )
+    .map(({ port, protocol, owner, kind }) => ({
+      port: shortPort(port, protocol),
+      owner,
+      isContainer: kind === 'host-network',
+    }));
+  const all = new Map([...published, ...own].map((each) => [`${each.port} ${each.owner}`, each]));
+  return [...all.values()].toSorted((a, b) => parseInt(a.port) - parseInt(b.port));
+}
+
+/** Whether no direction of a container is open. One that uses another's network has the state of that one. */
+export function isRestricted(container: api.ListedContainer, all: readonly api.ListedContainer[]): boolean {
+  const { ingress, egress } =
+    all.find(({ name, node }) => name === container.networkOf && node === container.node) ?? container;
+  return [ingress, egress].every(({ state }) => ['restricted', 'cut', 'none'].includes(state));
+}
+
+/** Returns what the column NOTE of `weir ps` and the lines below its table say about a container. */
+export function containerNotes(container: api.ListedContainer, cuts: readonly string[]): string[] {
+  const { name, ingress, egress, cutOff, bypasses, advice = [] } = container;
+  const isCut = ingress.state === 'cut' && egress.state === 'cut';
+  return [
+    ...(cutOff === undefined ? [] : [`cut off: ${cutOff}`]),
+    ...(cuts.includes(name) && !isCut ? ['cut incomplete'] : []),
+    ...bypasses.map(({ message }) => message),
+    ...(ingress.allowsAll || egress.allowsAll ? ['rules allow all'] : []),
+    ...advice,
+  ];
+}
+
+/** Returns the protection of a project or subject: its own, else that of its project, else that of all new projects. */
+export function scopeOf(name: string, scopes: readonly api.ProtectedScope[]): api.ProtectedScope | undefined {
+  return [name, name.split('/')[0], '*']
+    .map((each) => scopes.find((scope) => scope.name === each))
+    .find(Boolean);
+}
+
+/** Returns the hosts on which the rules on Docker's bridges must be turned on for these names, or for all containers. */
+export function hostsWithoutRules(
+  previews: readonly api.BridgesPreview[],
+  names?: readonly string[],
+): api.BridgesPreview[] {
+  const hosts = previews.filter(({ state }) => state === 'off' || state === 'unknown');
+  const isNamed = ({ name, project, service }: api.BridgedContainer): boolean =>
+    [name, project, `${project}/${service}`].some((each) => names?.includes(each));
+  return names === undefined || hosts.some(({ containers }) => containers.some(isNamed)) ? hosts : [];
+}

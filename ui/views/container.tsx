@@ -1,0 +1,266 @@
+/**
+ * The view of one container, or of all replicas of a service: its state, its traffic over time, whom it contacts and who
+ * contacts it, and its rules with their origin.
+ */
+import type { JSX } from 'preact';
+import type { api } from '../../base/core/index.ts';
+import { containerLink, linkTo } from '../address.ts';
+import { type Contact, type ContactGroup, groupContacts } from '../model/contacts.ts';
+import { bytesText, counted } from '../model/flow-text.ts';
+import { containerLines } from '../model/rule-lines.ts';
+import { containerNotes, membersOf, scopeOf, shortPort, subjectName } from '../model/server.ts';
+import {
+  Badge,
+  Choice,
+  Loading,
+  More,
+  Notes,
+  sentences,
+  State,
+  TextField,
+  Time,
+  Unavailable,
+  type ViewProps,
+} from '../parts.tsx';
+import { useRead } from '../reads.ts';
+import { BlockButton, CutButton, ProtectButton } from './proposals.tsx';
+import { EntryLink, newestFirst } from './review.tsx';
+import { Chart } from './chart.tsx';
+import { RuleLines } from './rule-list.tsx';
+
+/** The choices for the period, in hours. The default is a day. */
+const PERIODS = [
+  ['1', 'hour'],
+  ['', 'day'],
+  ['168', '7 days'],
+  ['720', '30 days'],
+];
+const POLL_MS = 10_000;
+
+function ContactRow({ contact, blocked }: { contact: Contact; blocked: ReadonlySet<string> }): JSX.Element {
+  const { name, kind, verdict, ports, firstSeen, lastSeen, count, bytes } = contact;
+  return (
+    <div class="row">
+      <div class="grow">
+        {kind === 'container' ? <a href={containerLink(name)}>{name}</a> : <b>{name}</b>}{' '}
+        <span class="muted">
+          {ports.slice(0, 6).join(', ')}
+          {ports.length > 6 && ', …'}
+        </span>{' '}
+        {verdict !== 'allowed' && <Badge outcome={verdict} />}
+        <div class="muted fine">
+          {counted(count, 'time')}
+          {bytes > 0 && `, ${bytesText(bytes)}`} · first <Time value={firstSeen} /> · last{' '}
+          <Time value={lastSeen} />
+        </div>
+      </div>
+      {kind === 'domain' &&
+        (blocked.has(name) ? <span class="badge denied">blocked</span> : <BlockButton domain={name} />)}
+    </div>
+  );
+}
+
+function Contacts({ title, groups }: { title: string; groups: ContactGroup[] }): JSX.Element {
+  const blocked = new Set(
+    useRead<api.BlockEntry[]>('v1/block/manual', POLL_MS).value?.map(({ entry }) => entry),
+  );
+  const group = ({ title: name, contacts }: ContactGroup): JSX.Element => (
+    <div key={name} class="contacts">
+      <h3>{name}</h3>
+      <More
+        items={contacts}
+        limit={6}
+        show={(contact) => (
+          <ContactRow key={contact.name + contact.verdict} contact={contact} blocked={blocked} />
+        )}
+      />
+    </div>
+  );
+  return (
+    <section class="card">
+      <h2>{title}</h2>
+      {groups.length === 0 && <p class="muted">None in this time.</p>}
+      <More items={groups} limit={15} show={group} />
+    </section>
+  );
+}
+
+function Rules({ name, endpoints }: { name: string; endpoints: api.Endpoint[] }): JSX.Element {
+  const policy = useRead<api.Policy>('v1/policy', POLL_MS);
+  const protection = useRead<api.Protection>('v1/protection', POLL_MS);
+  const own = protection.value?.rules.filter(({ subject }) => subject === name);
+  const lines = policy.value && own && containerLines(endpoints, policy.value.rules, own);
+  return (
+    <section class="card">
+      <h2>Rules</h2>
+      {lines === undefined && <Loading read={policy.value ? protection : policy} />}
+      {lines?.length === 0 && <p class="muted">No rule names this container.</p>}
+      <RuleLines lines={lines ?? []} hasOrigin />
+    </section>
+  );
+}
+
+function portText({ hostPort, port, protocol, openTo, except }: api.ContainerPort): string {
+  const clients = openTo.join(', ') || 'nobody';
+  return `${hostPort} → ${shortPort(port, protocol)} for ${clients}${except.length > 0 ? ` except ${except.join(', ')}` : ''}`;
+}
+
+function Member({
+  container,
+  cuts,
+  endpoints,
+}: {
+  container: api.ListedContainer;
+  cuts: string[];
+  endpoints: api.Endpoint[];
+}): JSX.Element {
+  const { id, name, node, ingress, egress, networks, ports } = container;
+  const addresses = endpoints
+    .filter(({ containerId }) => containerId === id)
+    .flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].filter(Boolean));
+  const facts = {
+    Container: `${name} on ${node}`,
+    Incoming: <State state={ingress.state} />,
+    Outgoing: <State state={egress.state} />,
+    Networks: networks.join(', '),
+    Addresses: addresses.join(', '),
+    Published: [...new Set(ports.map(portText))].join('; '),
+  };
+  return (
+    <>
+      <dl class="facts">
+        {Object.entries(facts).map(
+          ([title, value]) =>
+            value !== '' && (
+              <div>
+                <dt>{title}</dt>
+                <dd>{value}</dd>
+              </div>
+            ),
+        )}
+      </dl>
+      <Notes texts={containerNotes(container, cuts)} />
+    </>
+  );
+}
+
+function Heading({
+  name,
+  list,
+  endpoints,
+}: {
+  name: string;
+  list: api.ContainerList;
+  endpoints: api.Endpoint[];
+}): JSX.Element {
+  const scopes = useRead<api.Protection>('v1/protection', POLL_MS).value?.scopes;
+  const members = membersOf(name, list.containers);
+  const names = [...new Set(members.map((each) => each.name))];
+  const cut = list.cuts.filter((each) => each === name || names.includes(each));
+  return (
+    <section class="card">
+      <div class="top">
+        <h2 class="title">{name}</h2>
+        <div class="buttons">
+          {scopes && members.length > 0 && (
+            <ProtectButton name={name} state={scopeOf(name, scopes)?.state} look="" />
+          )}
+          {cut.length > 0 && <CutButton names={cut} isCut />}
+          {names.length > cut.length && (
+            <CutButton names={names.filter((each) => !cut.includes(each))} isCut={false} />
+          )}
+        </div>
+      </div>
+      {members.length === 0 && <p class="muted">No such container is running.</p>}
+      <More
+        items={members}
+        limit={3}
+        show={(each) => <Member key={each.id} container={each} cuts={list.cuts} endpoints={endpoints} />}
+      />
+      <p class="links">
+        <a href={linkTo({ view: 'flows', search: name })}>Its flows</a>
+        <a href={linkTo({ view: 'map', search: name })}>On the map</a>
+      </p>
+    </section>
+  );
+}
+
+function Waiting({ name }: { name: string }): JSX.Element | null {
+  const entries = useRead<api.Review>('v1/review').value?.entries.filter(({ client, server }) =>
+    [client, server].includes(name),
+  );
+  if (!entries?.length) return null;
+  return (
+    <section class="card">
+      <h2>
+        To review <span class="count">{entries.length}</span>
+      </h2>
+      <More
+        items={newestFirst(entries)}
+        limit={3}
+        show={(entry) => (
+          <EntryLink key={entry.id} entry={entry} href={linkTo({ view: 'review', entry: entry.id })} />
+        )}
+      />
+    </section>
+  );
+}
+
+function Traffic({
+  name,
+  endpoints,
+  address,
+}: { name: string; endpoints: api.Endpoint[] } & Pick<ViewProps, 'address'>): JSX.Element {
+  const { hours, search } = address.values;
+  const query = new URLSearchParams({ name, seconds: String((Number(hours) || 24) * 3600) });
+  const read = useRead<api.Activity & { coverage: string[] }>(
+    `v1/history/activity?${query.toString()}`,
+    POLL_MS,
+  );
+  const edges = read.value?.edges;
+  return (
+    <>
+      <section class="card">
+        <div class="top">
+          <h2>Traffic</h2>
+          <div class="buttons">
+            <TextField address={address} name="search" label="Search" />
+            <Choice address={address} name="hours" label="Last" options={PERIODS} />
+          </div>
+        </div>
+        {read.value ? <Chart activity={read.value} /> : <Loading read={read} />}
+        <p class="muted fine">{sentences(read.value?.coverage ?? [])}</p>
+      </section>
+      <div class="pair loose">
+        <div>
+          {edges && <Contacts title="It contacts" groups={groupContacts(edges, name, 'client', search)} />}
+        </div>
+        <div>
+          {edges && (
+            <Contacts title="It is contacted by" groups={groupContacts(edges, name, 'server', search)} />
+          )}
+          <Rules name={name} endpoints={endpoints} />
+        </div>
+      </div>
+    </>
+  );
+}
+
+export function ContainerView({ address }: ViewProps): JSX.Element {
+  const read = useRead<api.ContainerList>('v1/containers');
+  const all = useRead<api.ClusterEndpoints>('v1/endpoints', POLL_MS).value?.endpoints ?? [];
+  if (read.value === undefined) return <Loading read={read} />;
+  const given = address.values['name'] ?? '';
+  const [first] = membersOf(given, read.value.containers);
+  const name = first === undefined ? given : subjectName(first);
+  const ids = membersOf(name, read.value.containers).map(({ id }) => id);
+  const endpoints = all.filter(({ containerId }) => ids.includes(containerId));
+  return (
+    <div key={name} class="scroll page">
+      <Unavailable hosts={read.value.unavailable} what="containers" />
+      <Heading name={name} list={read.value} endpoints={endpoints} />
+      <Waiting name={name} />
+      <Traffic name={name} endpoints={endpoints} address={address} />
+    </div>
+  );
+}

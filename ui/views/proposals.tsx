@@ -1,0 +1,172 @@
+/** The buttons for changes that need a dialog, each with the text on what it will change. */
+import type { JSX } from 'preact';
+import type { api } from '../../base/core/index.ts';
+import { actions, ChangeButton, type Proposal } from '../changes.tsx';
+import { get } from '../http.ts';
+import { HOUR_SECONDS, isEmptyChange } from '../model/actions.ts';
+import { hostsWithoutRules } from '../model/server.ts';
+import { durationText } from '../model/times.ts';
+import { Notes } from '../parts.tsx';
+import { ProtectedRules } from './rule-list.tsx';
+
+/** A project, a subject, or undefined for all containers. */
+type Target = string | undefined;
+
+const targetsOf = (name: Target): Pick<api.ProtectionRequest, 'all' | 'names'> =>
+  name === undefined ? { all: true } : { names: [name] };
+
+function BridgesPlan({ host }: { host: api.BridgesPreview }): JSX.Element {
+  const { node, obstacle, containers, domainLists } = host;
+  if (obstacle !== undefined)
+    return <Notes texts={[`weir cannot protect containers on the bridges of ${node}: ${obstacle}`]} />;
+  const lines = containers.flatMap(({ name, rules, refusal, mayReset }) => [
+    ...(refusal === undefined ? rules : [`cut off: ${refusal}`]).map((text) => `${name}: ${text}`),
+    ...(mayReset ? [`${name}: open connections under rules on domains or requests are reset`] : []),
+  ]);
+  if (containers.length > 0 && domainLists.length > 0)
+    lines.push(`blocked domains of ${domainLists.join(', ')}`);
+  return (
+    <>
+      <p>
+        This turns on the rules on Docker's bridges of <b>{node}</b>, until <code>weir bridges off</code>. New
+        containers there then wait for the agent.{' '}
+        {lines.length === 0 ? 'No running container there has a rule.' : 'These begin to apply:'}
+      </p>
+      <Notes texts={lines} />
+    </>
+  );
+}
+
+async function proposeLearning(name: Target): Promise<Proposal> {
+  const request = { action: 'learn', ...targetsOf(name) } as const;
+  const hosts = hostsWithoutRules(await get<api.BridgesPreview[]>('v1/bridges/preview'), request.names);
+  const possible = hosts.filter(({ obstacle }) => obstacle === undefined).map(({ node }) => node);
+  return {
+    title: `Start learning: ${name ?? 'all containers'}`,
+    body: (
+      <>
+        <p>
+          weir records which connections the containers use. Learning denies nothing, no file changes, and
+          nothing restarts.
+        </p>
+        {hosts.map((host) => (
+          <BridgesPlan host={host} />
+        ))}
+      </>
+    ),
+    verb: 'Start learning',
+    run: () => actions.protect(request, possible),
+  };
+}
+
+function scopeText({ name, state, watchedSeconds = 0 }: api.ProtectedScope): string {
+  if (state === 'learning')
+    return `${name} is open for an hour, except for what you have denied. Then it is enforced again, with what it has used.`;
+  return `${name === '*' ? 'New projects' : name}: watched for ${durationText(watchedSeconds)}.`;
+}
+
+async function proposePlan(request: api.ProtectionRequest, verb: string): Promise<Proposal> {
+  const plan = await actions.plan(request);
+  return {
+    title: `${verb}: ${request.names?.join() ?? 'all containers'}`,
+    body: (
+      <>
+        {isEmptyChange(plan) && <p>Nothing would change.</p>}
+        {request.action === 'enforce' && (
+          <p>What was seen stays allowed. Everything else is denied, and appears in the review.</p>
+        )}
+        <p class="muted">{plan.scopes.map(scopeText).join(' ')}</p>
+        <Notes texts={plan.notes} />
+        {plan.added.length > 0 && <h3>Adds</h3>}
+        <ProtectedRules rules={plan.added} />
+        {plan.removed.length > 0 && <h3>Removes</h3>}
+        <ProtectedRules rules={plan.removed} />
+      </>
+    ),
+    verb,
+    run: isEmptyChange(plan) ? undefined : () => actions.protect({ ...request, only: plan.added }),
+  };
+}
+
+/** The next step for a project or subject in this state: learn, enforce, or learn again for a while. */
+export function ProtectButton(props: {
+  name: Target;
+  state: api.ProtectedScope['state'] | undefined;
+  look?: string;
+}): JSX.Element {
+  const { name, state = 'off', look = 'small' } = props;
+  const [verb, prepare] = (
+    {
+      off: ['Start learning', () => proposeLearning(name)],
+      learning: ['Enforce', () => proposePlan({ action: 'enforce', ...targetsOf(name) }, 'Enforce')],
+      enforced: [
+        'Learn for an hour',
+        () =>
+          proposePlan({ action: 'learn', seconds: HOUR_SECONDS, ...targetsOf(name) }, 'Learn for an hour'),
+      ],
+    } as const
+  )[state];
+  return (
+    <ChangeButton
+      look={look}
+      label={`${verb}: ${name ?? 'all containers'}`}
+      onClick={(changes) => changes.propose(prepare)}
+    >
+      {verb}
+    </ChangeButton>
+  );
+}
+
+export function cutText(names: readonly string[]): string {
+  return `Denies all traffic of ${names.join(', ')} in both directions, and ends the open connections. Nothing stops running.`;
+}
+
+export function CutButton({ names, isCut }: { names: string[]; isCut: boolean }): JSX.Element {
+  const proposal: Proposal = isCut
+    ? {
+        title: 'Connect again',
+        body: <p>Ends the cut of {names.join(', ')}. The other rules apply again.</p>,
+        verb: 'Connect again',
+        run: () => actions.uncut(names),
+      }
+    : {
+        title: 'Cut off',
+        body: <p>{cutText(names)}</p>,
+        verb: 'Cut off',
+        isHarsh: true,
+        run: () => actions.cut(names),
+      };
+  return (
+    <ChangeButton look={isCut ? '' : 'wary'} onClick={(changes) => changes.propose(() => proposal)}>
+      {proposal.verb}
+    </ChangeButton>
+  );
+}
+
+export function blockText(domain: string): string {
+  return `No container on any host can look up ${domain} or its subdomains.`;
+}
+
+export function BlockButton({ domain }: { domain: string }): JSX.Element {
+  const proposal: Proposal = {
+    title: `Block ${domain} everywhere`,
+    body: (
+      <p>
+        {blockText(domain)} Open connections continue, and so do those to an address that a container still
+        knows.
+      </p>
+    ),
+    verb: 'Block everywhere',
+    isHarsh: true,
+    run: () => actions.block(domain),
+  };
+  return (
+    <ChangeButton
+      look="small"
+      label={`Block ${domain}`}
+      onClick={(changes) => changes.propose(() => proposal)}
+    >
+      Block
+    </ChangeButton>
+  );
+}

@@ -1,0 +1,114 @@
+/** The history of the rules, as `weir policy history` has it. The page can undo the newest revision. */
+import type { JSX } from 'preact';
+import type { api } from '../../base/core/index.ts';
+import { linkTo } from '../address.ts';
+import { actions, ChangeButton } from '../changes.tsx';
+import { Empty, Loading, More, Notes, Panel, Snippet, Time, type ViewProps } from '../parts.tsx';
+import { useRead } from '../reads.ts';
+
+/** A revision never changes. */
+const REVISION_MS = 600_000;
+
+function originText({ origin }: api.PolicyHistoryEntry): string {
+  if (origin === undefined) return 'origin unknown';
+  return `${origin.event}${origin.user ? ` by ${origin.user}` : ''} on ${origin.host}`;
+}
+
+function summaryText({ summary }: api.PolicyHistoryEntry): string {
+  const parts = (summary?.first ?? []).map(({ change, name }) => `${change} ${name}`);
+  return [...parts, ...(summary?.more ? [`${summary.more} more`] : [])].join(', ');
+}
+
+function Difference({ change }: { change: api.RuleChange }): JSX.Element {
+  return (
+    <div class="difference">
+      <h3>
+        {change.name} <span class="muted">{change.change}</span>
+      </h3>
+      {change.removed.map((line) => (
+        <code class="denied">− {line}</code>
+      ))}
+      {change.added.map((line) => (
+        <code class="allowed">+ {line}</code>
+      ))}
+    </div>
+  );
+}
+
+function Revision({
+  number,
+  isInForce,
+  close,
+}: {
+  number: number;
+  isInForce: boolean;
+  close(): void;
+}): JSX.Element {
+  const read = useRead<api.PolicyRevision>(`v1/policy/revision?number=${number}`, REVISION_MS);
+  if (read.value === undefined) return <Loading read={read} />;
+  const { entry, changes, previous } = read.value;
+  return (
+    <>
+      <p class="muted">
+        {originText(entry)}, <Time value={entry.time} />
+      </p>
+      {isInForce && previous === number - 1 && (
+        <ChangeButton
+          look="wary"
+          onClick={async (all) => (await all.run(() => actions.undoRevision(number))) && close()}
+        >
+          Undo these changes
+        </ChangeButton>
+      )}
+      {!isInForce && (
+        <Snippet title="To return to this revision" text={`sudo weir policy revert ${number}`} />
+      )}
+      {changes.length === 0 && <p>It has changed no rule.</p>}
+      <More items={changes} limit={30} show={(change) => <Difference change={change} />} />
+    </>
+  );
+}
+
+export function Revisions({ address }: ViewProps): JSX.Element {
+  const read = useRead<api.PolicyHistory>('v1/policy/history');
+  if (read.value === undefined) return <Loading read={read} />;
+  const { revision: inForce, revisions, isComplete } = read.value;
+  const chosen = Number(address.values['revision'] ?? Number.NaN);
+  const close = (): void => address.set({ revision: '' });
+  if (revisions.length === 0) return <Empty title="The rules have never changed" />;
+  return (
+    <div class="split">
+      <div class="scroll page narrow">
+        <Notes
+          texts={isComplete ? [] : ['etcd does not answer, so revisions of other hosts may be missing.']}
+        />
+        <section class="card">
+          <h2>Revisions</h2>
+          {revisions.toReversed().map((entry) => (
+            <a
+              key={entry.revision}
+              class="row entry"
+              href={linkTo({ ...address.values, revision: String(entry.revision) })}
+              aria-current={entry.revision === chosen ? 'true' : undefined}
+            >
+              <span class="count">{entry.revision}</span>
+              <span class="grow">
+                <b>{originText(entry)}</b>{' '}
+                {entry.revision === inForce && <span class="badge allowed">in force</span>}
+                <div class="muted fine">{summaryText(entry)}</div>
+              </span>
+              <span class="muted when">
+                <Time value={entry.time} />
+              </span>
+            </a>
+          ))}
+        </section>
+      </div>
+      {Number.isInteger(chosen) && (
+        <Panel key={chosen} title={`Revision ${chosen}`} close={close}>
+          <Revision number={chosen} isInForce={chosen === inForce} close={close} />
+        </Panel>
+      )}
+    </div>
+  );
+}

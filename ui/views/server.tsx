@@ -1,0 +1,256 @@
+/**
+ * The first screen: the server's projects with all containers as `weir ps` has them, the ports that are open to everyone,
+ * the newest entries of the review, and any problem of `weir status`. It leads to the next step of the protection.
+ */
+import type { JSX } from 'preact';
+import type { api } from '../../base/core/index.ts';
+import { containerLink, linkTo } from '../address.ts';
+import { useChanges } from '../changes.tsx';
+import { counted } from '../model/flow-text.ts';
+import {
+  containerNotes,
+  groupProjects,
+  isRestricted,
+  type OpenPort,
+  openPorts,
+  type Project,
+  scopeOf,
+  shortPort,
+  subjectName,
+} from '../model/server.ts';
+import {
+  Loading,
+  More,
+  NoContainers,
+  Snippet,
+  State,
+  TextField,
+  Time,
+  Unavailable,
+  type ViewProps,
+} from '../parts.tsx';
+import { useRead } from '../reads.ts';
+import { ProtectButton } from './proposals.tsx';
+import { EntryLink, newestFirst } from './review.tsx';
+
+/** The status compares the agent's state with the kernel, and the firewall looks at every process. */
+export const SLOW_POLL_MS = 15_000;
+const NEWEST_ENTRIES = 4;
+
+type Scopes = readonly api.ProtectedScope[];
+
+function Problems(): JSX.Element {
+  const { components = {} } = useRead<api.Status>('v1/status', SLOW_POLL_MS).value ?? {};
+  const problems = Object.entries(components).filter(([, { state }]) => state !== 'ok');
+  return (
+    <>
+      {problems.map(([name, { state, message }]) => (
+        <p key={name} class={`note ${state === 'failure' ? 'denied' : 'audited'}`}>
+          <a href={linkTo({ view: 'hosts' })}>
+            {state === 'failure' ? 'Failure' : 'Warning'} of {name}
+          </a>
+          : {message}
+        </p>
+      ))}
+    </>
+  );
+}
+
+/** Leads from a new host to learning, and from there to enforced rules. */
+function NextStep({ scopes }: { scopes: Scopes }): JSX.Element | null {
+  const { canChange } = useChanges();
+  const learning = scopes.filter(({ state, until }) => state === 'learning' && until === undefined);
+  if (scopes.some(({ state }) => state === 'enforced') || (scopes.length > 0 && learning.length === 0))
+    return null;
+  const since = learning.map((scope) => scope.since).toSorted()[0];
+  return (
+    <section class="card step">
+      <div class="grow">
+        <h2>{since ? 'weir is learning' : 'Protect this server'}</h2>
+        {since ? (
+          <p>
+            It began <Time value={since} />. Use your services for some days, also their rare jobs, and
+            restart each once. Then allow only what was seen.
+          </p>
+        ) : (
+          <p>
+            weir first learns which connections each container needs. That denies nothing, and restarts
+            nothing.
+          </p>
+        )}
+        {!canChange && (
+          <Snippet title="On the host" text={`sudo weir protect --all${since ? ' --enforce' : ''}`} />
+        )}
+      </div>
+      <ProtectButton name={undefined} state={since ? 'learning' : 'off'} look="primary" />
+    </section>
+  );
+}
+
+function ReviewCard(): JSX.Element {
+  const read = useRead<api.Review>('v1/review');
+  const entries = read.value?.entries;
+  return (
+    <section class="card">
+      <div class="top">
+        <h2>To review {entries && <span class="count">{entries.length}</span>}</h2>
+        {entries && entries.length > NEWEST_ENTRIES && <a href={linkTo({ view: 'review' })}>All entries</a>}
+      </div>
+      {entries === undefined && <Loading read={read} />}
+      {entries?.length === 0 && <p class="muted">No connection waits for a decision.</p>}
+      {newestFirst(entries ?? [])
+        .slice(0, NEWEST_ENTRIES)
+        .map((entry) => (
+          <EntryLink key={entry.id} entry={entry} href={linkTo({ view: 'review', entry: entry.id })} />
+        ))}
+    </section>
+  );
+}
+
+function PortLink({ port, owner, isContainer }: OpenPort): JSX.Element {
+  return (
+    <a class="chip" href={isContainer ? containerLink(owner) : linkTo({ view: 'rules', tab: 'firewall' })}>
+      <b>{port}</b> {owner}
+    </a>
+  );
+}
+
+function OpenCard({ containers }: { containers: api.ListedContainer[] }): JSX.Element {
+  const { value, problem } = useRead<api.FirewallStatus>('v1/firewall', SLOW_POLL_MS);
+  const ports = openPorts(containers, value?.ports ?? []);
+  return (
+    <section class="card">
+      <div class="top">
+        <h2>
+          Open to the internet <span class="count">{ports.length}</span>
+        </h2>
+        <a href={linkTo({ view: 'rules', tab: 'firewall' })}>All ports</a>
+      </div>
+      <div class="chips">
+        <More items={ports} limit={12} show={(port) => <PortLink {...port} />} />
+      </div>
+      <p class="muted">
+        {ports.length > 0
+          ? 'Any address can reach these ports, unless another firewall or a router stops it.'
+          : value && 'No port is open to every address.'}
+        {problem && ` The ports of the host itself are missing: ${problem}`}
+      </p>
+    </section>
+  );
+}
+
+function ContainerRow({
+  container,
+  list,
+}: {
+  container: api.ListedContainer;
+  list: api.ContainerList;
+}): JSX.Element {
+  const { name, node, service, ingress, egress, ports } = container;
+  const subject = subjectName(container);
+  const hasTwin = list.containers.some((each) => each !== container && subjectName(each) === subject);
+  const denials = ingress.denials + egress.denials;
+  const published = [...new Set(ports.map(({ hostPort, protocol }) => shortPort(hostPort, protocol)))];
+  const details = [
+    ...(list.containers.some((each) => each.node !== node) ? [`on ${node}`] : []),
+    ...(published.length > 0 ? [`port ${published.join(', ')}`] : []),
+    ...containerNotes({ ...container, advice: [] }, list.cuts),
+  ];
+  return (
+    <tr>
+      <th scope="row">
+        <a href={containerLink(subject)}>{hasTwin || service === '' ? name : service}</a>
+        {denials > 0 && <span class="denials">{counted(denials, 'denial')}</span>}
+        {details.length > 0 && <div class="muted">{details.join(' · ')}</div>}
+      </th>
+      <td>
+        <State state={ingress.state} />
+      </td>
+      <td>
+        <State state={egress.state} />
+      </td>
+    </tr>
+  );
+}
+
+function ProjectCard({
+  project,
+  list,
+  scopes,
+}: {
+  project: Project;
+  list: api.ContainerList;
+  scopes: Scopes | undefined;
+}): JSX.Element {
+  const { name, containers } = project;
+  return (
+    <section class="card project">
+      <div class="top">
+        <h3>{name || 'Without a project'}</h3>
+        {name !== '' && scopes && <ProtectButton name={name} state={scopeOf(name, scopes)?.state} />}
+      </div>
+      <table>
+        <thead>
+          <tr>
+            <th scope="col">Container</th>
+            <th scope="col">Incoming</th>
+            <th scope="col">Outgoing</th>
+          </tr>
+        </thead>
+        <tbody>
+          {containers.map((container) => (
+            <ContainerRow key={container.id} container={container} list={list} />
+          ))}
+        </tbody>
+      </table>
+    </section>
+  );
+}
+
+export function ServerView({ live, address }: ViewProps): JSX.Element {
+  const read = useRead<api.ContainerList>('v1/containers');
+  const scopes = useRead<api.Protection>('v1/protection', 10_000).value?.scopes;
+  const list = read.value;
+  const { containers = [], cuts = [], unavailable = [] } = list ?? {};
+  const projects = groupProjects(containers, address.values['search']);
+  const absent = cuts.filter((name) => !containers.some((each) => each.name === name));
+  return (
+    <div class="scroll page">
+      <Problems />
+      <Unavailable hosts={unavailable} what="containers" />
+      {list === undefined && <Loading read={read} />}
+      {scopes && containers.length > 0 && <NextStep scopes={scopes} />}
+      <div class="pair" hidden={list === undefined}>
+        <ReviewCard />
+        <OpenCard containers={containers} />
+      </div>
+      {list && containers.length === 0 && <NoContainers live={live} isKnown />}
+      {containers.length > 0 && (
+        <div class="top heading">
+          <h2>
+            {counted(containers.length, 'container')}{' '}
+            <span class="muted">
+              {containers.filter((each) => isRestricted(each, containers)).length} restricted in both
+              directions
+            </span>
+          </h2>
+          <TextField address={address} name="search" label="Search" />
+        </div>
+      )}
+      <div class="projects">
+        {list &&
+          projects.map((project) => (
+            <ProjectCard key={project.name} project={project} list={list} scopes={scopes} />
+          ))}
+      </div>
+      {absent.length > 0 && (
+        <p class="chips">
+          Cut off, but not running:
+          {absent.map((name) => (
+            <a href={containerLink(name)}>{name}</a>
+          ))}
+        </p>
+      )}
+    </div>
+  );
+}
