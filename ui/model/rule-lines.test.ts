@@ -1,0 +1,57 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { api } from '../../base/core/index.ts';
+import { containerLines, valueText } from './rule-lines.ts';
+
+function lines(
+  labels: string[],
+  rules: api.Rule[],
+  own: Omit<api.ProtectedRule, 'subject'>[] = [],
+): string[] {
+  const endpoint = {
+    containerName: 'web',
+    identity: { labels: labels.map((label) => `container:${label}`) },
+  };
+  return containerLines([endpoint, endpoint] as api.Endpoint[], rules, own as api.ProtectedRule[]).map(
+    ({ effect, direction, text, origin }) => `${effect} ${direction} ${text} (${origin})`,
+  );
+}
+
+test('each rule that selects a container appears once, with its origin', () => {
+  const rules = [
+    { labels: ['weir:from=weir.ingress=api:80'], endpointSelector: {}, ingress: [{ toPorts: [] }] },
+    { labels: ['weir:protect=web'], endpointSelector: {}, egress: [{}] },
+    {
+      labels: ['unspec:name=lan'],
+      endpointSelector: { matchLabels: { app: 'web' } },
+      egressDeny: [{ toCIDR: ['10.0.0.0/8'] }],
+    },
+    { endpointSelector: { matchLabels: { app: 'db' } }, egress: [{}] },
+    { nodeSelector: {}, ingress: [{}] },
+  ];
+  const own = [
+    { direction: 'egress', action: 'allow', entry: 'none' },
+    { direction: 'egress', action: 'allow', entry: 'a.example:443/tcp', decision: 'abc' },
+  ] as const;
+  assert.deepEqual(lines(['app=web', 'weir.ingress=api:80'], rules, [...own]), [
+    'allow ingress api:80 (label weir.ingress)',
+    'allow egress a.example:443/tcp (decided in the review)',
+    'deny egress toCIDR: [10.0.0.0/8] (imported name=lan)',
+  ]);
+});
+
+test('what was learned for a direction is not shown once a label has taken it over', () => {
+  const own = (['allow', 'extend'] as const).map((action) => ({
+    direction: 'egress' as const,
+    action,
+    entry: action,
+  }));
+  assert.deepEqual(lines(['weir.egress=none'], [], own), [
+    'allow egress none (label weir.egress)',
+    'allow egress extend (learned)',
+  ]);
+});
+
+test('a value that looks like more of the rule is quoted', () => {
+  assert.equal(valueText({ path: '/a, method: GET', port: 80 }), '{path: "/a, method: GET", port: 80}');
+});

@@ -1,0 +1,99 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { api } from '../../base/core/index.ts';
+import {
+  containerNotes,
+  groupProjects,
+  hostsWithoutRules,
+  isRestricted,
+  membersOf,
+  openPorts,
+  scopeOf,
+} from './server.ts';
+
+function container(name: string, more: object = {}, state = 'open'): api.ListedContainer {
+  const [project = '', service = ''] = name.includes('-') ? name.split('-') : [];
+  const direction = { state, denials: 0 };
+  return {
+    name,
+    project,
+    service,
+    node: 'a',
+    networks: [],
+    ports: [],
+    bypasses: [],
+    ingress: direction,
+    egress: direction,
+    ...more,
+  } as never;
+}
+
+const port = (hostPort: number, ...openTo: string[]) => ({ hostPort, protocol: 'TCP', openTo });
+
+test('projects are sorted with the containers without one last, and a search finds ports', () => {
+  const all = [container('tool'), container('shop-web-1', { ports: [port(8080)] }), container('blog-db-1')];
+  assert.deepEqual(
+    groupProjects(all).map(({ name }) => name),
+    ['blog', 'shop', ''],
+  );
+  assert.deepEqual(
+    groupProjects(all, 'SHOP 8080').map(({ name }) => name),
+    ['shop'],
+  );
+});
+
+test('a subject has all replicas of its service, and no service of another project', () => {
+  const all = ['shop-web-1', 'shop-web-2', 'blog-web-1', 'my.tool'].map((name) => container(name));
+  assert.deepEqual(membersOf('shop/web', all), all.slice(0, 2));
+  assert.deepEqual(membersOf('/my.tool', all), all.slice(3));
+  assert.deepEqual(membersOf('my.tool', all.slice(0, 3)), []);
+});
+
+test("a published port is open only if the container's rules admit everyone too", () => {
+  const web = container('shop-web-1', { ports: [port(443, 'all'), port(443, 'all'), port(8080, 'host')] });
+  const ofHost = [
+    { port: 8080, protocol: 'TCP', kind: 'docker', owner: 'shop-web-1', openTo: ['all'] },
+    { port: 22, protocol: 'TCP', kind: 'process', owner: 'sshd', openTo: ['all'] },
+    { port: 53, protocol: 'UDP', kind: 'process', owner: 'resolved', openTo: ['host'] },
+  ] as api.FirewallPort[];
+  assert.deepEqual(
+    openPorts([web], ofHost).map((each) => `${each.port} ${each.owner}`),
+    ['22 sshd', '443 shop/web'],
+  );
+});
+
+test('a container counts as restricted only in both directions, and a guest as its host', () => {
+  const half = container('half', { egress: { state: 'open' } }, 'restricted');
+  const all = [
+    container('vpn', {}, 'restricted'),
+    container('guest', { networkOf: 'vpn' }, 'shared'),
+    half,
+    container('new', {}, 'unknown'),
+  ];
+  assert.deepEqual(
+    all.map((each) => isRestricted(each, all)),
+    [true, true, false, false],
+  );
+});
+
+test('the notes name an incomplete cut and each way around the rules', () => {
+  const web = container('web', { bypasses: [{ message: 'also on legacy' }] });
+  assert.deepEqual(containerNotes(web, ['web']), ['cut incomplete', 'also on legacy']);
+});
+
+test('the narrowest scope applies', () => {
+  const scopes = ['*', 'shop', 'shop/web'].map((name) => ({ name })) as api.ProtectedScope[];
+  assert.deepEqual(
+    ['shop/web', 'shop/db', 'tool'].map((name) => scopeOf(name, scopes)?.name),
+    ['shop/web', 'shop', '*'],
+  );
+});
+
+test('the bridges are turned on only for all containers, or if a named one is on a bridge', () => {
+  const hosts = [
+    { node: 'a', state: 'off', containers: [{ name: 'shop-web-1', project: 'shop', service: 'web' }] },
+    { node: 'b', state: 'on', containers: [] },
+  ] as unknown as api.BridgesPreview[];
+  const nodes = (names?: string[]) => hostsWithoutRules(hosts, names).map(({ node }) => node);
+  assert.deepEqual([nodes(), nodes(['shop/web']), nodes(['blog'])], [['a'], ['a'], []]);
+});
