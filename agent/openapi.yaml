@@ -1481,6 +1481,27 @@ paths:
             application/json:
               schema: { $ref: '#/components/schemas/History' }
         default: { $ref: '#/components/responses/Error' }
+  /v1/history/activity:
+    get:
+      operationId: getActivity
+      summary: Return the edges of one service or container and its traffic over time, from all hosts
+      parameters:
+        - name: name
+          in: query
+          required: true
+          schema: { type: string, minLength: 1, maxLength: 600 }
+          description: PROJECT/SERVICE or the name of a container, as the ends of edges have it
+        - name: seconds
+          in: query
+          schema: { type: integer, minimum: 1, default: 3600, x-checks: { maximum: 31622400 } }
+          description: Only edges that were used in the last seconds
+      responses:
+        '200':
+          description: Edges, the points of a chart, and the time that they cover
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Activity' }
+        default: { $ref: '#/components/responses/Error' }
   /v1/metrics:
     get:
       operationId: metrics
@@ -2086,6 +2107,40 @@ components:
           type: array
           description: Hosts that did not answer, or have an earlier release
           items: { $ref: '#/components/schemas/UnavailableHost' }
+    Activity:
+      type: object
+      additionalProperties: false
+      required: [edges, stepSeconds, points, hosts, unavailable]
+      properties:
+        edges:
+          type: array
+          description: The edges of which the service or container is the client or the server
+          items: { $ref: '#/components/schemas/Edge' }
+        stepSeconds: { type: integer, description: The time that each point covers }
+        points:
+          type: array
+          description: >-
+            At most 60 steps until now, the oldest first. They add up to the totals of the edges, so they can begin a
+            little before the time that was asked for.
+          items: { $ref: '#/components/schemas/ActivityPoint' }
+        hosts:
+          type: array
+          description: The time that the totals of each host cover
+          items: { $ref: '#/components/schemas/ObservedTime' }
+        unavailable:
+          type: array
+          description: Hosts that did not answer, or have an earlier release
+          items: { $ref: '#/components/schemas/UnavailableHost' }
+    ActivityPoint:
+      type: object
+      additionalProperties: false
+      required: [start, sentBytes, receivedBytes, connections, denials]
+      properties:
+        start: { type: string, description: RFC 3339 in UTC }
+        sentBytes: { type: integer, description: 'From the service or container, as client or as server' }
+        receivedBytes: { type: integer, description: To the service or container }
+        connections: { type: integer, description: New ones that the server has answered }
+        denials: { type: integer, description: 'Denied packets, DNS queries and requests' }
     Edge:
       type: object
       description: The traffic from a client to one port of a server, with one verdict. What two hosts report counts once.
@@ -2112,6 +2167,9 @@ components:
         protocol: { type: string, description: As in a flow }
         port: { type: integer, description: 'Absent without ports, and for further edges that had no room' }
         verdict: { type: string, enum: [allowed, audited, denied] }
+        firstSeen:
+          type: string
+          description: 'Only in an Activity: the start of the oldest period of the whole history that has the edge; RFC 3339'
         lastSeen: { type: string, description: RFC 3339 in UTC }
         connections: { type: integer, description: New ones that the server has answered }
         refused: { type: integer, description: New ones that it has refused }

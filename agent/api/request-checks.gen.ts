@@ -613,4 +613,10 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
       seconds: c.single(c.decimal(1, 31622400), { value: 3600 }),
     },
   },
+  getActivity: {
+    query: {
+      name: c.single(c.checked(c.text(1, 600)), 'required'),
+      seconds: c.single(c.decimal(1, 31622400), { value: 3600 }),
+    },
+  },
 };

@@ -310,6 +310,8 @@ export interface Edge {
   /** Absent without ports, and for further edges that had no room */
   port?: number;
   verdict: 'allowed' | 'audited' | 'denied';
+  /** Only in an Activity: the start of the oldest period of the whole history that has the edge; RFC 3339 */
+  firstSeen?: string;
   /** RFC 3339 in UTC */
   lastSeen: string;
   /** New ones that the server has answered */
@@ -517,6 +519,30 @@ export interface Gap {
   seconds: number;
   /** The agent did not run, it has missed events, or a file is damaged or could not be written */
   reason: 'stopped' | 'overload' | 'lost';
+}
+export interface Activity {
+  /** The edges of which the service or container is the client or the server */
+  edges: Edge[];
+  /** The time that each point covers */
+  stepSeconds: number;
+  /** At most 60 steps until now, the oldest first. They add up to the totals of the edges, so they can begin a little before the time that was asked for. */
+  points: ActivityPoint[];
+  /** The time that the totals of each host cover */
+  hosts: ObservedTime[];
+  /** Hosts that did not answer, or have an earlier release */
+  unavailable: UnavailableHost[];
+}
+export interface ActivityPoint {
+  /** RFC 3339 in UTC */
+  start: string;
+  /** From the service or container, as client or as server */
+  sentBytes: number;
+  /** To the service or container */
+  receivedBytes: number;
+  /** New ones that the server has answered */
+  connections: number;
+  /** Denied packets, DNS queries and requests */
+  denials: number;
 }
 export interface OpenConnections {
   hosts: HostConnections[];
@@ -2725,6 +2751,12 @@ export interface Operations {
     query: { seconds: number };
     body: undefined;
     result: History;
+  };
+  getActivity: {
+    id: undefined;
+    query: { name: string; seconds: number };
+    body: undefined;
+    result: Activity;
   };
   metrics: {
     id: undefined;

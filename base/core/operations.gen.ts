@@ -126,5 +126,6 @@ export const OPERATIONS = {
   flowHosts: ['get', '/v1/flows/hosts'],
   listOpenConnections: ['get', '/v1/connections'],
   getHistory: ['get', '/v1/history'],
+  getActivity: ['get', '/v1/history/activity'],
   metrics: ['get', '/v1/metrics'],
 } as const;

@@ -34,8 +34,10 @@ export interface Call<Id extends OperationId = OperationId> {
   response: ServerResponse;
 }
 
-/** What a route returns. That of the history sends its body itself, because it keeps the edges only as JSON. */
-type Result<Id extends OperationId> = Id extends 'getHistory' ? void : Operations[Id]['result'];
+/** What a route returns. Those of the history send their bodies themselves, because they keep the edges only as JSON. */
+type Result<Id extends OperationId> = Id extends 'getHistory' | 'getActivity'
+  ? void
+  : Operations[Id]['result'];
 
 /**
  * A route returns the body of the response. Its errors reach the client as one line: UserError with status 400, or 404 if

@@ -30,12 +30,10 @@ import type { SeenConnection } from '../seen-connection.ts';
 import { endOfNamed, endText, outside, parseKey } from './edge-key.ts';
 import type { Patterns } from './host-history.ts';
 import { linkKey } from './merge-edges.ts';
-import { EdgeTable, type Row } from './edge-table.ts';
-import { PeriodFiles, type PeriodFilesOptions } from './period-files.ts';
+import { ActivityCollector, type HostActivity } from './host-activity.ts';
+import { Periods } from './periods.ts';
 
 export const HISTORY_FOLDER = 'history';
-/** The capacity of a table in memory, as a fraction of a file's capacity. */
-const MEMORY_SHARE = 0.2;
 
 const [MINUTE, DAY] = [60_000, 86_400_000];
 /**
@@ -182,21 +180,37 @@ export class History {
    * covers.
    */
   totals(seconds: number): Promise<HostHistory> {
-    const { connections, withNames, node, now } = this.#options;
     return this.#lock.run('', async () => {
       this.collect();
-      const at = now();
+      const at = this.#options.now();
       const time = Math.max(at - seconds * 1000, this.#expiry(at).since);
       const parts = await Promise.all([this.#allowed.since(time, at), this.#denied.since(time, at)]);
-      const reason = time > at - seconds * 1000 ? 'expired' : 'asked';
-      const limits: Coverage[] = [
-        { since: Math.min(...parts.map(({ start }) => start)), reason },
-        { since: this.#timeline.evictedUntil, reason: 'evicted' },
-      ];
       return {
         rows: parts.flatMap(({ rows }) => rows.filter(([, totals]) => totals[Column.lastSeen]! >= time)),
-        patterns: requestPatterns(connections.requests.since(time).flatMap(withNames()), node),
-        coverage: this.#timeline.covered(limits, at),
+        patterns: this.#patterns(time),
+        coverage: this.#covered(Math.min(...parts.map(({ start }) => start)), seconds, at),
+      };
+    });
+  }
+
+  /** Returns the activity of a service or container in the last `seconds`. It reads all files, for the first uses. */
+  activity(name: string, seconds: number): Promise<HostActivity> {
+    return this.#lock.run('', async () => {
+      this.collect();
+      const at = this.#options.now();
+      const { since } = this.#expiry(at);
+      const time = Math.max(at - seconds * 1000, since);
+      const collector = new ActivityCollector(name, { start: time, end: at }, FOLDER_LIMITS.allowed.capacity);
+      let start = time;
+      for (const periods of [this.#allowed, this.#denied])
+        for await (const [period, rows] of periods.search(collector.keyPart, since, at)) {
+          if (period.end > time) start = Math.min(start, period.start);
+          await collector.add({ ...period, start: Math.max(period.start, this.#timeline.started) }, rows);
+        }
+      return {
+        ...collector.result(),
+        patterns: this.#patterns(time).filter(([link]) => collector.isOwn(link)),
+        coverage: this.#covered(start, seconds, at),
       };
     });
   }
@@ -257,6 +271,21 @@ export class History {
     const since = Math.max(this.#timeline.started, this.#timeline.evictedUntil, this.#expiry(now()).since);
     const begin = `${new Date(since).toISOString().slice(0, 19)}Z`;
     return { state: 'ok', message: `since ${begin}, ${(bytes / 1e6).toFixed(1)} of ${limitBytes / 1e6} MB` };
+  }
+
+  #patterns(since: number): Patterns[] {
+    const { connections, withNames, node } = this.#options;
+    return requestPatterns(connections.requests.since(since).flatMap(withNames()), node);
+  }
+
+  /** Returns the time that a query for the last `seconds` covers, whose oldest period begins at `start`. */
+  #covered(start: number, seconds: number, now: number): CoveredTime {
+    const reason = this.#expiry(now).since > now - seconds * 1000 ? 'expired' : 'asked';
+    const limits: Coverage[] = [
+      { since: start, reason },
+      { since: this.#timeline.evictedUntil, reason: 'evicted' },
+    ];
+    return this.#timeline.covered(limits, now);
   }
 
   #expiry(now: number): Coverage {
@@ -376,100 +405,4 @@ export function requestPatterns(seen: readonly SeenConnection[], node: string): 
     ];
     return [[linkKey({ client, server, protocol: 'TCP', port: String(port) }), texts]];
   });
-}
-
-/** A table in memory, and the time at which its period began. */
-interface MemoryPeriod {
-  start: number;
-  table: EdgeTable;
-}
-
-export interface Totals {
-  /** When the oldest of their periods began. */
-  start: number;
-  rows: Row[];
-}
-
-/**
- * The totals of either the allowed or the denied edges through time: the last seconds and the last minute in memory,
- * the rest in files.
- */
-export class Periods {
-  readonly files: PeriodFiles;
-  readonly #capacity: number;
-  /** The table in which edges are counted now. */
-  #current: MemoryPeriod;
-  /** The previous table. Its totals are also in `#unwritten`, or in a file. */
-  #previous: MemoryPeriod;
-  /** The sum of the finished tables that are not in a file yet. */
-  #unwritten: MemoryPeriod;
-
-  constructor(options: PeriodFilesOptions, now: number) {
-    this.files = new PeriodFiles(options);
-    this.#capacity = options.capacity;
-    [this.#current, this.#previous, this.#unwritten] = [
-      this.#newPeriod(now),
-      this.#newPeriod(now),
-      this.#newPeriod(now),
-    ];
-  }
-
-  get table(): EdgeTable {
-    return this.#current.table;
-  }
-
-  get hasUnwritten(): boolean {
-    return this.#unwritten.table.size > 0;
-  }
-
-  get writtenUntil(): number {
-    return this.#unwritten.start;
-  }
-
-  /** Begins a new table. Call it every few seconds. */
-  turn(now: number): void {
-    this.#unwritten.table.merge(this.table.rows());
-    [this.#previous, this.#current] = [this.#current, this.#newPeriod(now)];
-  }
-
-  /**
-   * Writes the totals up to the last `turn`, and returns whether there were any. If it rejects, they stay in memory.
-   */
-  async write(): Promise<boolean> {
-    const [written, end] = [this.#unwritten, this.#current.start];
-    this.#unwritten = this.#newPeriod(end);
-    if (written.table.size === 0) return false;
-    try {
-      await this.files.add({ start: Math.min(written.start, end - 1), end }, written.table.rows());
-      return true;
-    } catch (error) {
-      written.table.merge(this.#unwritten.table.rows());
-      this.#unwritten = written;
-      throw error;
-    }
-  }
-
-  /** Returns the totals of the periods that end after a time. Do not call it while `write` is running. */
-  async since(time: number, now: number): Promise<Totals> {
-    const table = new EdgeTable(this.#capacity);
-    const isRecent = time >= this.#previous.start;
-    const before = isRecent ? this.#previous : this.#unwritten;
-    const spans = isRecent ? [] : this.files.after(time, now);
-    for (const open of [this.#current, before]) table.merge(open.table.rows());
-    await this.files.addTo(table, spans);
-    return { start: Math.min(before.start, spans.at(-1)?.start ?? time, time), rows: table.rows() };
-  }
-
-  /**
-   * Yields the rows of each period that ends after a time, the newest first. Do not call it while `write` is running.
-   */
-  async *each(time: number, now: number): AsyncGenerator<Iterable<Row>> {
-    const spans = this.files.after(time, now);
-    yield* [this.table.rows(), this.#unwritten.table.rows()];
-    yield* this.files.read(spans);
-  }
-
-  #newPeriod(start: number): MemoryPeriod {
-    return { start, table: new EdgeTable(this.#capacity * MEMORY_SHARE) };
-  }
 }

@@ -38,6 +38,7 @@ interface Reports {
   key: EdgeKey;
   sides: Partial<Record<EdgeKey['side'], number[]>>;
   flows: [time: number, flow: string][];
+  rows: Row[];
 }
 
 /** The reports for one client, server, protocol and port, by verdict. */
@@ -52,7 +53,8 @@ export function linkKey({
   return [client, server, protocol, port].join(TAB);
 }
 
-const UNNAMED = endText({ kind: 'container', name: '(unnamed)' });
+export const UNNAMED_NAME = '(unnamed)';
+const UNNAMED = endText({ kind: 'container', name: UNNAMED_NAME });
 
 /**
  * Looks up the parts of an edge. Many edges share an end, and also a time, because traffic is collected for all at
@@ -65,9 +67,9 @@ interface Lookups {
 }
 
 /** Returns a function that maps all stopped containers with generated names to one end, "(unnamed)". */
-function endJoiner(running: ReadonlySet<string>, { endOf }: Lookups): (end: string) => string {
+export function endJoiner(running: ReadonlySet<string>): (end: string) => string {
   return remembering((end) => {
-    const { kind, name, cluster } = endOf(end);
+    const { kind, name, cluster } = parseEnd(end);
     const hasEnded = kind === 'container' && isGeneratedName(name) && !running.has(inCluster(name, cluster));
     return hasEnded ? endIn(UNNAMED, cluster) : end;
   });
@@ -113,9 +115,11 @@ function* reportedLinks(
   });
   named.sort((a, b) => (a.name < b.name ? -1 : Number(a.name > b.name)));
   const links: [string, Link][] = [];
-  yield* eachInSteps(named, ({ name, key, row: [, totals, flow] }) => {
+  yield* eachInSteps(named, ({ name, key, row }) => {
+    const [, totals, flow] = row;
     if (links.at(-1)?.[0] !== name) links.push([name, {}]);
-    const reports = (links.at(-1)![1][key.verdict] ??= { key, sides: {}, flows: [] });
+    const reports = (links.at(-1)![1][key.verdict] ??= { key, sides: {}, flows: [], rows: [] });
+    reports.rows.push(row);
     addTotals((reports.sides[key.side] ??= noTotals()), totals);
     if (flow !== undefined) reports.flows.push([totals[Column.lastSeen]!, flow]);
   });
@@ -190,13 +194,13 @@ function mergedEdge(reports: Reports, link: string, { endOf, timeOf, patternsOf 
 }
 
 /**
- * Passes the merged edges to `add`, sorted by client, server and port. `running` has the names of the containers that
- * still exist. It is a generator, so that the caller can do other work between its steps.
+ * Passes each merged edge with its rows to `add`, sorted by client, server and port. `running` has the names of the
+ * containers that still exist. It is a generator, so that the caller can do other work between its steps.
  */
 export function* mergeEdges(
   hosts: readonly Pick<HostHistory, 'rows' | 'patterns'>[],
   running: ReadonlySet<string>,
-  add: (edge: api.Edge) => void,
+  add: (edge: api.Edge, rows: readonly Row[]) => void,
 ): Steps<void> {
   const patterns = new Map<string, Set<string>>();
   for (const [link, texts] of hosts.flatMap((host) => host.patterns))
@@ -206,7 +210,7 @@ export function* mergeEdges(
     timeOf: remembering((ms) => new Date(ms).toISOString()),
     patternsOf: (link) => patterns.get(link),
   };
-  const joinUnnamed = endJoiner(running, lookups);
+  const joinUnnamed = endJoiner(running);
   const clients = yield* rowsByClient(hosts, joinUnnamed);
   // One client at a time, so that its links are garbage before they reach the old generation of the heap.
   for (const client of [...clients.keys()].toSorted()) {
@@ -214,7 +218,7 @@ export function* mergeEdges(
     yield* eachInSteps(links, ([name, link]) => {
       reconcile(link);
       for (const reports of Object.values(link))
-        if (Object.keys(reports.sides).length > 0) add(mergedEdge(reports, name, lookups));
+        if (Object.keys(reports.sides).length > 0) add(mergedEdge(reports, name, lookups), reports.rows);
     });
     yield;
   }

@@ -117,6 +117,14 @@ export class PeriodFiles {
     return this.#readEach(spans, (rows) => rows.list());
   }
 
+  /** Yields each period that can be read, with those of its rows whose keys contain a text. */
+  search(spans: readonly Span[], text: string): AsyncGenerator<[Span, Row[]]> {
+    return this.#readEach(spans, async (rows, span): Promise<[Span, Row[]]> => [
+      span,
+      await inTurns(rows.search(text)),
+    ]);
+  }
+
   /** Adds the rows of periods to a table. Resolves to whether all could be read. */
   async addTo(table: EdgeTable, spans: readonly Span[]): Promise<boolean> {
     const sums = new RowSums(table);
@@ -177,13 +185,16 @@ export class PeriodFiles {
    * Yields the result of `use` for each period, and leaves out those for which reading or `use` fails. It unpacks the
    * next files meanwhile.
    */
-  async *#readEach<T>(spans: readonly Span[], use: (rows: PeriodRows) => T | Promise<T>): AsyncGenerator<T> {
+  async *#readEach<T>(
+    spans: readonly Span[],
+    use: (rows: PeriodRows, span: Span) => T | Promise<T>,
+  ): AsyncGenerator<T> {
     const read = (span: Span): Promise<PeriodRows | undefined> =>
       this.#unlessLost(span, () => readRows(this.#filePath(span)));
     const reading = spans.slice(0, READ_AHEAD).map(read);
     for (const [at, span] of spans.entries()) {
       const rows = await reading.shift();
-      const result = rows && (await this.#unlessLost(span, () => use(rows)));
+      const result = rows && (await this.#unlessLost(span, () => use(rows, span)));
       // Start the next read only now, so that it can reuse the memory that `use` has freed.
       if (at + READ_AHEAD < spans.length) reading.push(read(spans[at + READ_AHEAD]!));
       if (result !== undefined) yield result;

@@ -82,16 +82,30 @@ export class PeriodRows {
 
   /** Returns the rows. Throws if the file has more or fewer keys than rows. */
   list(): Row[] {
-    const { rows, columns, flows } = this.#header;
     const keys = this.#keys.toString().split('\0');
-    if (keys.length !== rows) throw new Error(MISSING);
-    return keys.map((key, at) => {
-      const totals = noTotals();
-      for (let column = 0; column < Math.min(columns, COLUMNS); column++)
-        totals[column] = this.#doubles.getFloat64((at * columns + column) * DOUBLE, true);
-      const flow = flows[at];
-      return typeof flow === 'string' ? [key, totals, flow] : [key, totals];
-    });
+    if (keys.length !== this.#header.rows) throw new Error(MISSING);
+    return keys.map((key, at) => this.#row(key, at));
+  }
+
+  /**
+   * Returns the rows whose keys contain a text, and decodes no others. The period is unusable afterwards. Throws if the
+   * file has more keys than rows.
+   */
+  *search(text: string): Steps<Row[]> {
+    const [keys, wanted, found] = [this.#keys, Buffer.from(text), [] as Row[]];
+    for (let [at, start, match] = [0, 0, keys.indexOf(wanted)]; match >= 0; at++) {
+      if (at === this.#header.rows) throw new Error(MISSING);
+      const zero = keys.indexOf(0, start);
+      const end = zero < 0 ? keys.length : zero;
+      if (match < end) {
+        found.push(this.#row(keys.toString('utf8', start, end), at));
+        match = keys.indexOf(wanted, end);
+      }
+      start = end + 1;
+      if (at % ROWS_PER_STEP === 0) yield;
+    }
+    free(keys.buffer);
+    return found;
   }
 
   /**
@@ -107,6 +121,15 @@ export class PeriodRows {
     }
     const memory = [this.#keys, this.#starts, slots];
     return { period: this, slots, free: () => memory.forEach(({ buffer }) => free(buffer)) };
+  }
+
+  #row(key: string, at: number): Row {
+    const { columns, flows } = this.#header;
+    const totals = noTotals();
+    for (let column = 0; column < Math.min(columns, COLUMNS); column++)
+      totals[column] = this.#doubles.getFloat64((at * columns + column) * DOUBLE, true);
+    const flow = flows[at];
+    return typeof flow === 'string' ? [key, totals, flow] : [key, totals];
   }
 
   /** Returns the slot of each row. Both periods are sorted by key, so it walks through them side by side. */

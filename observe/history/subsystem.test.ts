@@ -4,8 +4,7 @@ import { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import { dirname } from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { sketchOf } from '../../base/core/sketch.test-support.ts';
-import { type api, Listeners, type Routes, silentLog, type TaskOptions } from '../../base/core/index.ts';
+import { type api, Listeners, silentLog, type TaskOptions } from '../../base/core/index.ts';
 import { packetKind } from '../flow.ts';
 import { type FlowKind, type Occurrence, occurrenceAt } from '../occurrence.ts';
 import { sampleEvent, sampleNames } from '../sample.test-support.ts';
@@ -43,7 +42,7 @@ function newHost(t: TestContext): Host {
 async function open(t: TestContext, host = newHost(t)) {
   const { state, datapath, traffic } = fakeDatapath();
   const tasks = new Map<string, TaskOptions>();
-  const answerers: ((seconds: number) => unknown)[] = [];
+  const answerers = new Map<string, (body: unknown) => unknown>();
   const [onFlow, onBatch] = [new Listeners<[FlowKind, Occurrence]>(), new Listeners()];
   const nodes = [
     { name: 'three', address: '192.0.2.3' },
@@ -66,9 +65,9 @@ async function open(t: TestContext, host = newHost(t)) {
     flowLog: { onFlow },
     questions: {
       others: ['two', 'three'],
-      handle: (_name: string, answer: (seconds: number) => unknown) => answerers.push(answer),
-      ask: async (node: string, _name: string, seconds: number) =>
-        node === 'two' ? answerers[0]!(seconds) : Promise.reject(new Error('no answer')),
+      handle: (name: string, answer: (body: unknown) => unknown) => answerers.set(name, answer),
+      ask: async (node: string, name: string, body: unknown) =>
+        node === 'two' ? answerers.get(name)!(body) : Promise.reject(new Error('no answer')),
     },
     supervisor: {
       start: (task: TaskOptions) => (
@@ -80,16 +79,15 @@ async function open(t: TestContext, host = newHost(t)) {
   } as never);
   await subsystem.restore?.();
   const run = async (name: string) => tasks.get(name)!.run(new AbortController().signal, () => {});
-  const ask = async (): Promise<api.History> => {
+  const call = async (route: 'getHistory' | 'getActivity'): Promise<unknown> => {
     const response = new ServerResponse(new IncomingMessage(new Socket()));
     const { mock } = t.mock.method(response, 'write');
-    await subsystem.routes!.getHistory!(
-      sketchOf<Parameters<NonNullable<Routes['getHistory']>>[0]>({ query: { seconds: 60 }, response }),
-    );
-    return JSON.parse(mock.calls.map((call) => String(call.arguments[0])).join('')) as api.History;
+    await subsystem.routes![route]!({ query: { name: 'client', seconds: 60 }, response } as never);
+    return JSON.parse(mock.calls.map((write) => String(write.arguments[0])).join(''));
   };
+  const ask = () => call('getHistory') as Promise<api.History>;
   const connect = (): number => state.counts.push({ ...sampleEvent(), ...COUNTS });
-  return { subsystem, state, tasks, onFlow, onBatch, connections, run, ask, connect };
+  return { subsystem, state, tasks, onFlow, onBatch, connections, run, call, ask, connect };
 }
 
 test('the answer joins the hosts that answer, and names the others', async (t) => {
@@ -105,6 +103,16 @@ test('the answer joins the hosts that answer, and names the others', async (t) =
     [hosts.map(({ node }) => node), unavailable],
     [['one', 'two'], [{ node: 'three', reason: 'no answer' }]],
   );
+});
+
+test('the activity of a container has the edges and hosts of the history', async (t) => {
+  const { call, ask, connect } = await open(t);
+  connect();
+  const { edges, points, hosts, unavailable } = (await call('getActivity')) as api.Activity;
+  const all = await ask();
+  assert.deepEqual(edges, [{ ...all.edges[0], firstSeen: edges[0]?.firstSeen }]);
+  assert.deepEqual([points.length, points.at(-1)?.connections], [60, 2]);
+  assert.deepEqual([hosts, unavailable], [all.hosts, all.unavailable]);
 });
 
 test('DNS answers are read before new connections are counted, and counts that are missed make a gap', async (t) => {

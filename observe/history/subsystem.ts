@@ -14,6 +14,7 @@ import {
   inTurns,
   JsonList,
   respondInTurns,
+  type Routes,
 } from '../../base/core/index.ts';
 import { defineSubsystem, type HostConfig } from '../../base/feature/index.ts';
 import { labelledCluster } from '../../base/identity/index.ts';
@@ -25,10 +26,13 @@ import { datapathSubsystem, enforcementSubsystem, trafficSubsystem } from '../..
 import { monitorSubsystem } from '../monitor/subsystem.ts';
 import { inCluster } from '../peer-names.ts';
 import { History, HISTORY_FOLDER } from './history.ts';
+import type { HostActivity } from './host-activity.ts';
 import type { HostHistory } from './host-history.ts';
+import { type ActivityQuery, mergeActivity } from './merge-activity.ts';
 import { mergeEdges } from './merge-edges.ts';
 
 const HISTORY_QUESTION = 'history';
+const ACTIVITY_QUESTION = 'activity';
 /** How long a query waits for another host. */
 const ANSWER_MS = 10_000;
 const MEGABYTE = 1_000_000;
@@ -74,7 +78,6 @@ export const historySubsystem = defineSubsystem({
       log: inputs.log.child('history'),
     });
     inputs.flowLog.onFlow.add((kind, occurrence) => history.counter.addFlow(kind, occurrence));
-    inputs.questions.handle(HISTORY_QUESTION, (seconds: number) => hostHistory(history, seconds));
     let collects = 0;
     const collect = (): void => (++collects % COLLECTS === 0 ? history.turn() : history.collect());
     const recordOpenConnections = async (): Promise<void> => {
@@ -88,11 +91,7 @@ export const historySubsystem = defineSubsystem({
     let isServing = false;
     return {
       history,
-      routes: {
-        getHistory: async ({ query, response }) => {
-          await respondInTurns(response, await clusterHistory({ ...inputs, history }, query.seconds));
-        },
-      },
+      routes: serveQueries({ ...inputs, history }),
       status: { history: () => history.status() },
       restore: () => history.open(),
       serve: () => ((isServing = true), tasks.serve()),
@@ -111,6 +110,21 @@ interface Sources {
   history: History;
 }
 
+/** Registers the handlers for the questions of other hosts, and returns the routes that ask all hosts. */
+function serveQueries(parts: Sources): Routes {
+  const { questions, history } = parts;
+  questions.handle(HISTORY_QUESTION, (seconds: number) => hostHistory(history, seconds));
+  questions.handle(ACTIVITY_QUESTION, (query: ActivityQuery) => hostActivity(history, query));
+  return {
+    getHistory: async ({ query, response }) => {
+      await respondInTurns(response, await clusterHistory(parts, query.seconds));
+    },
+    getActivity: async ({ query, response }) => {
+      await respondInTurns(response, await clusterActivity(parts, query));
+    },
+  };
+}
+
 /**
  * Returns this host's totals for the last `seconds`. It reuses memory, because a long time has many files, each of
  * which is unpacked into a large buffer.
@@ -119,34 +133,52 @@ function hostHistory(history: History, seconds: number): Promise<HostHistory> {
   return reusingMemory(() => history.totals(seconds));
 }
 
-/** Joins the histories of all hosts. */
-async function clusterHistory(
-  parts: Sources,
-  seconds: number,
-): Promise<Omit<api.History, 'edges'> & { edges: JsonList<api.Edge> }> {
-  const { questions, config, history } = parts;
-  const ofThisHost = hostHistory(history, seconds).then((found) => ({ node: config.nodeName, found }));
+function hostActivity(history: History, { name, seconds }: ActivityQuery): Promise<HostActivity> {
+  return reusingMemory(() => history.activity(name, seconds));
+}
+
+/** Returns the answers of all hosts to a question, and the time that each covers. `own` is this host's answer. */
+async function askAllHosts<T extends HostHistory>(
+  { questions, config }: Sources,
+  question: string,
+  body: unknown,
+  own: Promise<T>,
+): Promise<Pick<api.History, 'hosts' | 'unavailable'> & { answers: T[] }> {
   const others = questions.others.toSorted().map((node) =>
-    questions.ask(node, HISTORY_QUESTION, seconds, ANSWER_MS).then(
-      (answer) => ({ node, found: answer as HostHistory }),
+    questions.ask(node, question, body, ANSWER_MS).then(
+      (answer) => ({ node, found: answer as T }),
       (error: unknown) => ({ node, reason: describeError(error) }),
     ),
   );
-  const answers = await Promise.all([ofThisHost, ...others]);
-  const hosts = answers.filter((answer) => 'found' in answer);
-  const edges = new JsonList<api.Edge>();
-  await inTurns(
-    mergeEdges(
-      hosts.map(({ found }) => found),
-      containerNames(parts),
-      (edge) => edges.push(edge),
-    ),
-  );
+  const all = await Promise.all([own.then((found) => ({ node: config.nodeName, found })), ...others]);
+  const hosts = all.filter((answer) => 'found' in answer);
   return {
-    edges,
+    answers: hosts.map(({ found }) => found),
     hosts: hosts.map(({ node, found }) => ({ node, ...found.coverage })),
-    unavailable: answers.filter((answer) => 'reason' in answer),
+    unavailable: all.filter((answer) => 'reason' in answer),
   };
+}
+
+/** A response whose edges are already encoded. */
+type Encoded<T> = Omit<T, 'edges'> & { edges: JsonList<api.Edge> };
+
+/** Joins the histories of all hosts. */
+async function clusterHistory(parts: Sources, seconds: number): Promise<Encoded<api.History>> {
+  const own = hostHistory(parts.history, seconds);
+  const { answers, ...hosts } = await askAllHosts(parts, HISTORY_QUESTION, seconds, own);
+  const edges = new JsonList<api.Edge>();
+  await inTurns(mergeEdges(answers, containerNames(parts), (edge) => edges.push(edge)));
+  return { edges, ...hosts };
+}
+
+/** Joins what all hosts have about one service or container. */
+async function clusterActivity(parts: Sources, query: ActivityQuery): Promise<Encoded<api.Activity>> {
+  const [now, own] = [Date.now(), hostActivity(parts.history, query)];
+  const { answers, ...hosts } = await askAllHosts(parts, ACTIVITY_QUESTION, query, own);
+  const edges = new JsonList<api.Edge>();
+  const options = { ...query, running: containerNames(parts), now };
+  const chart = await inTurns(mergeActivity(answers, options, (edge) => edges.push(edge)));
+  return { edges, ...chart, ...hosts };
 }
 
 /** Returns the names of the containers on all hosts, and those of other clusters as NAME@CLUSTER. */
