@@ -7,8 +7,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { api } from '../../base/core/index.ts';
 import { Netlink } from '../../base/kernel/index.ts';
 import { longTest, variants } from '../support/long.ts';
+import { socketRequest } from '../support/socket-request.ts';
 import { enterEmptyNamespace } from './empty-namespace.ts';
-import { getFrom, call, Place } from './place.ts';
+import { call, Place } from './place.ts';
 import { scratchBpffs } from './scratch.ts';
 
 await enterEmptyNamespace();
@@ -20,10 +21,10 @@ test('exits after SIGTERM although Docker hangs and a client monitors flows, and
   await using place = new Place();
   const { agent, ended, isReady } = await place.start();
   assert.ok(isReady, 'ready without Docker');
-  const listener = await getFrom(place.api, '/v1/monitor');
+  const listener = await socketRequest(place.api, '/v1/monitor');
   assert.equal(listener.statusCode, 200);
   listener.on('error', () => {}).resume();
-  const status = getFrom(place.api, '/v1/status').catch(() => undefined);
+  const status = socketRequest(place.api, '/v1/status').catch(() => undefined);
   agent.kill('SIGTERM');
   const { code, stderr } = await ended;
   assert.equal(code, 0, stderr);
@@ -44,13 +45,13 @@ for (const signal of variants(['SIGTERM', 'SIGKILL'] as const)) {
       agent.kill(signal);
       assert.ok((await successor).isReady);
       await ended;
-      assert.equal((await getFrom(place.api, '/v1/version')).statusCode, 200);
+      assert.equal((await socketRequest(place.api, '/v1/version')).statusCode, 200);
     },
   );
 }
 
 async function assertReportsDocker(place: Place): Promise<void> {
-  const response = await getFrom(place.api, '/v1/status');
+  const response = await socketRequest(place.api, '/v1/status');
   let text = '';
   for await (const part of response) text += String(part);
   const { components } = JSON.parse(text) as {
@@ -82,7 +83,7 @@ test('an agent reports that Docker hangs, and another one with its socket, store
     assert.match(await place.refusal(own), message);
   }
   assert.ok(!existsSync(join(other.path, 'weir')), 'nothing was changed');
-  assert.equal((await getFrom(place.api, '/v1/version')).statusCode, 200);
+  assert.equal((await socketRequest(place.api, '/v1/version')).statusCode, 200);
 });
 
 function assertKeepsCode(place: Place): void {

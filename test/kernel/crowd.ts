@@ -4,7 +4,7 @@ import type { ChildProcess } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
-import { Agent as Connections, createServer, request } from 'node:http';
+import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -13,10 +13,10 @@ import { Client } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { Netlink } from '../../base/kernel/index.ts';
+import { socketRequest } from '../support/socket-request.ts';
 import { createAgentFolder, removeAgentFolder } from './agent-folder.ts';
 import type { CrowdDocker } from './crowd-docker.ts';
 import { loadedBpffs } from './loaded-bpffs.ts';
-import { getFrom } from './place.ts';
 import { Sandbox } from './sandbox.ts';
 
 const MAIN = fileURLToPath(new URL('../../bundle/agent.js', import.meta.url));
@@ -80,7 +80,6 @@ export class Crowd implements AsyncDisposable {
   readonly #members = new Map<string, Member>();
   readonly #sandboxes: Sandbox[] = [];
   readonly #docker: Server;
-  readonly #connections = new Connections({ keepAlive: true });
   #agent: ChildProcess | undefined;
   #events: ServerResponse | undefined;
   #poolId = '';
@@ -242,7 +241,7 @@ export class Crowd implements AsyncDisposable {
   /** Returns a function that returns the lines of all flows from now on. */
   async monitor(): Promise<() => string[]> {
     let lines = '';
-    const stream = await getFrom(this.apiSocket, '/v1/monitor');
+    const stream = await socketRequest(this.apiSocket, '/v1/monitor');
     stream.on('error', () => {}).on('data', (bytes: Buffer) => (lines += bytes.toString()));
     return () => lines.split('\n').slice(0, -1);
   }
@@ -308,7 +307,6 @@ export class Crowd implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.stop('SIGKILL');
     for (const sandbox of this.#sandboxes) await sandbox[Symbol.asyncDispose]();
-    this.#connections.destroy();
     this.#docker.closeAllConnections();
     this.#docker.close();
     this.#bpffs[Symbol.dispose]();
@@ -335,11 +333,7 @@ export class Crowd implements AsyncDisposable {
     path: string,
     { method, body }: { method: string; body?: unknown },
   ): Promise<unknown> {
-    const headers = { 'content-type': 'application/json' };
-    const outgoing = request({ socketPath, path, method, headers, agent: this.#connections });
-    outgoing.end(body === undefined ? undefined : JSON.stringify(body));
-    const [response] = (await once(outgoing, 'response')) as [IncomingMessage];
-    return JSON.parse(await text(response));
+    return JSON.parse(await text(await socketRequest(socketPath, path, body, method)));
   }
 
   #serveContainer({ containerId: Id, name, labels: Labels }: Member, path: string): object {

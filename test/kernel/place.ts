@@ -3,13 +3,12 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { get, request } from 'node:http';
-import type { IncomingMessage } from 'node:http';
 import { createServer } from 'node:net';
 import type { Server } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
+import { socketRequest } from '../support/socket-request.ts';
 import { createAgentFolder, removeAgentFolder } from './agent-folder.ts';
 import { loadedBpffs } from './loaded-bpffs.ts';
 
@@ -101,19 +100,7 @@ export class Place implements AsyncDisposable {
   }
 }
 
-export function getFrom(socketPath: string, path: string): Promise<IncomingMessage> {
-  return new Promise((resolve, reject) => get({ socketPath, path }, resolve).on('error', reject));
-}
-
 /** Returns the JSON response. The default method is GET, or POST if there is a body. */
-export async function call<T>(
-  socketPath: string,
-  path: string,
-  body?: object,
-  method = body === undefined ? 'GET' : 'POST',
-): Promise<T> {
-  const outgoing = request({ socketPath, path, method });
-  outgoing.end(body && JSON.stringify(body));
-  const [response] = (await once(outgoing, 'response')) as [IncomingMessage];
-  return JSON.parse(await text(response)) as T;
+export async function call<T>(socketPath: string, path: string, body?: object, method?: string): Promise<T> {
+  return JSON.parse(await text(await socketRequest(socketPath, path, body, method))) as T;
 }

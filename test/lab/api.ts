@@ -1,6 +1,7 @@
 /** Calls the agent's API from outside of the lab host, which is faster than a CLI process per request. */
-import { request } from 'node:http';
+import { text } from 'node:stream/consumers';
 import type { api } from '../../base/core/index.ts';
+import { socketRequest } from '../support/socket-request.ts';
 import type { LabNamespace } from './namespace.ts';
 import { until } from './run.ts';
 
@@ -15,24 +16,11 @@ export function agentSocketOf(host: AgentHost): string {
 /**
  * Sends a request to the agent's API. The caller defines the type of the response. Rejects on any status except 200.
  */
-export function callApi<T>(host: AgentHost, path: string, body?: unknown, method?: string): Promise<T> {
-  const socketPath = agentSocketOf(host);
-  const headers = { 'content-type': 'application/json' };
-  return new Promise((resolve, reject) => {
-    const outgoing = request(
-      { socketPath, path, headers, method: method ?? (body === undefined ? 'GET' : 'POST') },
-      (answer) => {
-        let text = '';
-        answer.on('data', (chunk: Buffer) => (text += chunk.toString()));
-        answer.on('end', () => {
-          if (answer.statusCode === 200) resolve(JSON.parse(text) as T);
-          else reject(new Error(`${path}: ${answer.statusCode}: ${text}`));
-        });
-      },
-    );
-    outgoing.on('error', reject);
-    outgoing.end(body === undefined ? undefined : JSON.stringify(body));
-  });
+export async function callApi<T>(host: AgentHost, path: string, body?: unknown, method?: string): Promise<T> {
+  const response = await socketRequest(agentSocketOf(host), path, body, method);
+  const answer = await text(response);
+  if (response.statusCode !== 200) throw new Error(`${path}: ${response.statusCode}: ${answer}`);
+  return JSON.parse(answer) as T;
 }
 
 /** Replaces the whole policy and waits until it is enforced. */
