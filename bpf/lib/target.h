@@ -176,6 +176,25 @@ static __always_inline int target_check(struct context *context, const struct ta
 }
 
 /*
+ * Evaluates policy for the host, if the destination is the broadcast or anycast address of one of its subnets. Such an
+ * address belongs to the world, but the host's sockets receive the packet. Policy must allow the world too, because a
+ * host with bc_forwarding sends the packet on. Returns 0 or a drop reason.
+ */
+static __always_inline int broadcast_check(struct context *context)
+{
+	const __u32 identity = context->destination.identity;
+	int reason;
+
+	if (!identity_is_world(identity) || !bpf_map_lookup_elem(&weir_broadcast, &context->packet.destination))
+		return 0;
+	context->destination.identity = IDENTITY_HOST;
+	reason = flow_decide();
+	if (!reason)
+		context->destination.identity = identity;
+	return reason;
+}
+
+/*
  * Gets the verdict, from the connection's entry or from policy. A packet that matched a mapping must be a reply.
  * Returns 0 or a drop reason.
  */
@@ -245,7 +264,9 @@ static __always_inline int container_decide(struct context *context, const struc
 		return reason;
 
 	/* Decide on the two real ends. */
-	reason = target_verdict(context, device, &target);
+	reason = broadcast_check(context);
+	if (!reason)
+		reason = target_verdict(context, device, &target);
 	refusal_prepare(context, reason);
 	if (reason)
 		return reason;

@@ -87,6 +87,14 @@ test("the addresses of a new bridge are the host's as soon as its first endpoint
   assert.equal(datapath.object.maps.broadcast.get('172.18.255.255'), 0);
 });
 
+test('the broadcast addresses include one that was chosen by hand, and that of a peer subnet', async () => {
+  run(`ip address add 198.51.100.7/24 broadcast 198.51.100.127 dev ${BRIDGE}`);
+  run(`ip address add 198.51.100.8 peer 203.0.113.0/24 dev ${BRIDGE}`);
+  await until('the addresses are known', () => datapath.ipcache.sources.host.includes('198.51.100.8'));
+  for (const address of ['198.51.100.127', '198.51.100.255', '203.0.113.255'])
+    assert.equal(datapath.object.maps.broadcast.get(address), 0, address);
+});
+
 test('a port gets its programs when it is admitted, and never a route', async () => {
   await activate(open);
   await datapath.endpoints.repair();

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { CASTS } from '../support/cast.ts';
 import { entering, forwarded, leaving, packetFrom, packetTo, pass, runCases } from './case.ts';
-import { isolation, selecting } from './policy-entries.ts';
+import { isolation, PEER_WORLD, selecting } from './policy-entries.ts';
+import type { Rig } from './rig.ts';
 
 for (const { family, host, uplink, web, webBack } of CASTS) {
   const toHost = packetFrom(web, host.ip).tcp({ destinationPort: 22 });
@@ -119,6 +120,44 @@ for (const { family, host, uplink, web, webBack } of CASTS) {
         packet: packetFrom(webBack, host.ip)
           .ip({ source: web.ip })
           .tcp({ sourcePort: 80, destinationPort: 40000, flags: 'SA' }),
+        verdict: 'stack',
+      },
+    ],
+    family,
+  );
+}
+
+for (const { family, host, web } of CASTS) {
+  const address = family === 'IPv4' ? '192.0.2.255' : '2001:db8::';
+  const allowing =
+    (...peers: number[]) =>
+    (rig: Rig): void => {
+      const entries = peers.map((peer) => ({ peer }));
+      rig.maps.broadcast.set(address, 0);
+      rig.policy(selecting(web.identity, 'egress', entries));
+    };
+  const toSubnet = { where: leaving(web), packet: packetFrom(web, address).udp() };
+
+  runCases(
+    [
+      {
+        ...toSubnet,
+        name: 'a rule for the world does not reach the host at the broadcast or anycast address of its subnet',
+        given: allowing(PEER_WORLD),
+        verdict: 'DROP_POLICY',
+        event: { destinationIdentity: host.identity },
+      },
+      {
+        ...toSubnet,
+        name: 'a rule for the host does not allow a broadcast or anycast address, which the host may forward',
+        given: allowing(host.identity),
+        verdict: 'DROP_POLICY',
+      },
+      {
+        ...toSubnet,
+        name: 'rules for the host and the world allow the broadcast or anycast address of a subnet',
+        way: 'stack',
+        given: allowing(host.identity, PEER_WORLD),
         verdict: 'stack',
       },
     ],

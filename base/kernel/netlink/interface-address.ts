@@ -17,7 +17,7 @@ import {
 
 export const RTM_ADDRESS = { create: 20, delete: 21, get: 22 } as const;
 
-const IFA = { address: 1, local: 2, lifetimes: 6, flags: 8, metric: 9 } as const;
+const IFA = { address: 1, local: 2, broadcast: 4, lifetimes: 6, flags: 8, metric: 9 } as const;
 /** Flags of IPv6 addresses that are no suitable source address (IFA_F_*). */
 const STATE = { temporary: 0x1, failed: 0x8, deprecated: 0x20, tentative: 0x40 } as const;
 const NO_DUPLICATE_DETECTION = 0x2;
@@ -46,6 +46,10 @@ export interface InterfaceAddress {
   address: string;
   /** Prefix length. */
   length: number;
+  /** The other end of a point-to-point link. The prefix length then belongs to this address. */
+  peer?: string;
+  /** The broadcast address, if it has been given one. It need not be the last one of the subnet. */
+  broadcast?: string;
   scope: Scope;
   /** A privacy address, which changes every day. */
   temporary: boolean;
@@ -118,7 +122,8 @@ export function decodeAddress(payload: Buffer): InterfaceAddress | undefined {
   if (payload.length < 8) return undefined;
   const [af = 0, length = 0, shortFlags = 0, scope = 0] = payload;
   const found = decodeAttributes(payload.subarray(8));
-  const own = readAddress(found, IFA.local) ?? readAddress(found, IFA.address); // on a point-to-point link `local` is the own address
+  const address = readAddress(found, IFA.address);
+  const own = readAddress(found, IFA.local) ?? address; // on a point-to-point link `local` is the own address
   const family = familyFrom(af);
   if (own === undefined || family === undefined) return undefined;
   const flags = readU32(found, IFA.flags) ?? shortFlags;
@@ -132,6 +137,10 @@ export function decodeAddress(payload: Buffer): InterfaceAddress | undefined {
     scope: scopeFrom(scope),
     temporary: (state & STATE.temporary) !== 0,
     usable: (state & (STATE.failed | STATE.deprecated | STATE.tentative)) === 0,
-    ...withoutUndefined({ metric: readU32(found, IFA.metric) }),
+    ...withoutUndefined({
+      peer: address === own ? undefined : address,
+      broadcast: readAddress(found, IFA.broadcast),
+      metric: readU32(found, IFA.metric),
+    }),
   };
 }

@@ -70,15 +70,6 @@ struct {
 	__type(value, struct service);
 } weir_published SEC(".maps");
 
-/* @map broadcast or anycast address of one of the host's subnets → nothing | agent | copied */
-struct {
-	__uint(type, BPF_MAP_TYPE_HASH);
-	__uint(map_flags, BPF_F_NO_PREALLOC);
-	__uint(max_entries, 8192);
-	__type(key, struct addr);
-	__type(value, __u32);
-} weir_broadcast SEC(".maps");
-
 /*
  * What the sender's port has found out about a frame. It is in `tc_index`, which lasts through bridges, routing and NAT,
  * and which the port overwrites in every frame.

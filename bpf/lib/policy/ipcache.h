@@ -71,6 +71,15 @@ struct {
 	__type(value, struct ipcache_entry);
 } weir_ipcache SEC(".maps");
 
+/* @map broadcast or anycast address of one of the host's subnets → nothing | agent | copied */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 8192);
+	__type(key, struct addr);
+	__type(value, __u32);
+} weir_broadcast SEC(".maps");
+
 static __always_inline const struct ipcache_entry *ipcache_lookup(const struct addr *address)
 {
 	struct ipcache_key key = { .prefix_length = 128, .address = *address };

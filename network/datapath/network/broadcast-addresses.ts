@@ -1,6 +1,6 @@
 /**
  * Finds the addresses beside its own at which the host's UDP sockets receive. A container that may reach the world must not
- * reach the host by them (bpf/lib/bridge/link.h).
+ * reach the host by them (bpf/lib/target.h, bpf/lib/bridge/link.h).
  */
 import {
   addressBits,
@@ -14,11 +14,11 @@ import { type InterfaceAddress, isKernelAtLeast } from '../../../base/kernel/ind
 /** Returns the broadcast addresses of the IPv4 subnets, and the routers' anycast addresses of the IPv6 subnets. */
 export function broadcastAddresses(addresses: readonly InterfaceAddress[]): string[] {
   const inSubnets = addresses.filter(({ family, length }) => length < addressBits(family) - 1);
-  const found = inSubnets.flatMap(({ address, family, length }) => {
-    const subnet = prefixAround(address, length);
-    if (family === 6) return [subnet.address];
+  const found = inSubnets.flatMap(({ address, peer = address, family, length }) => {
+    if (family === 6) return [prefixAround(address, length).address];
+    const subnet = prefixAround(peer, length);
     const last = addressFromNumber(addressNumber(subnet.address) + cidrSize(subnet) - 1n);
     return isKernelAtLeast('5.14') ? [last] : [subnet.address, last];
   });
-  return [...new Set(found)];
+  return [...new Set([...found, ...addresses.flatMap(({ broadcast }) => broadcast ?? [])])];
 }
