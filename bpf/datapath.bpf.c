@@ -107,7 +107,11 @@ int to_bridged(struct __sk_buff *skb)
 	if (!context)
 		return drop(skb, DIRECTION_INGRESS, DROP_NO_CONFIGURATION);
 	reason = port_receive(skb, context);
-	return reason ? drop(skb, context->outcome.direction, reason) : context->outcome.action;
+	if (!reason)
+		return context->outcome.action;
+	drop(skb, context->outcome.direction, reason);
+	/* The frame is already on its way to the container, so a reset needs no redirect. */
+	return tcp_reset_substitute(skb, context) ? TC_ACT_OK : TC_ACT_SHOT;
 }
 
 /*

@@ -210,11 +210,12 @@ static __always_inline int target_verdict(struct context *context, const struct 
 /*
  * Prepares the TCP reset or ICMP error for a refused packet, which `from_container` sends. With the label
  * weir.deny-response=icmp, a request that the container's own egress policy denies gets one, so that it fails at once.
+ * So does one that the verdict has refused (`ct_is_unresolved`).
  */
 static __always_inline void refusal_prepare(struct context *context, int reason)
 {
 	if (is_policy_drop(reason) && context->outcome.direction == DIRECTION_EGRESS && !context->ct.reply &&
-	    (context->source.flags & ENDPOINT_REJECTS)) {
+	    ((context->source.flags & ENDPOINT_REJECTS) || context->outcome.is_refused)) {
 		context->config.flags |= CONFIG_DENY_ICMP;
 		context->outcome.is_refused = true;
 	}

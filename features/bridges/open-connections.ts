@@ -5,8 +5,10 @@
  *
  * netfilter knows the direction of those that pass the host. For those within a bridge, the server is the end that listens
  * on its port.
+ *
+ * The programs reset such a connection to the outside if the rules deny it (`ct_is_unresolved` in bpf/lib/policy/verdict.h).
  */
-import { Groups, isLoopbackServer, TCP, UDP } from '../../base/core/index.ts';
+import { isLoopbackServer, TCP } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import {
   type AddressAndPort,
@@ -14,12 +16,11 @@ import {
   inNetworkNamespace,
   listeningSockets,
   openTrackedConnections,
-  selectConnections,
 } from '../../base/kernel/index.ts';
 import { CtFlag } from '../../bpf/index.ts';
 import type { Datapath, Endpoint, Traffic } from '../../network/datapath/index.ts';
 import type { Endpoints, Runtime } from '../../network/endpoint/index.ts';
-import { classifyPeer, decide, isOutside, PEER_ANY, PEER_DNS, PEER_OPEN } from '../../policy/index.ts';
+import { isOutside } from '../../policy/index.ts';
 
 const ICMP_PROTOCOLS = new Set([1, 58]);
 
@@ -50,42 +51,6 @@ const HIDDEN: End = { identity: RESERVED.world, endpoint: 0 };
 /** Adds the open connections of these endpoints to the connection table and to the history. */
 export function addOpenConnections(sources: ConnectionSources, added: readonly Endpoint[]): void {
   for (const open of openAt(sources, added)) add(sources, open);
-}
-
-/**
- * Resets the denied connections to the outside of those endpoints that have rules on domains. weir has not seen the DNS
- * answers for them, so even one to an allowed domain would hang. After a reset, its client looks up the name again.
- */
-export function resetUnresolved(sources: ConnectionSources, added: readonly Endpoint[]): void {
-  const { datapath, endpoints, runtime } = sources;
-  if (datapath.audit) return;
-  const withNames = added.filter(
-    ({ owner }) => owner && !owner.audit && datapath.enforcement.hasNames(owner.identity),
-  );
-  const bySandbox = new Groups<string, string>();
-  for (const open of openAt(sources, withNames)) {
-    const sandbox = endpoints.sandboxOf(open.source.address);
-    if (sandbox !== undefined && isDeniedOutside(datapath, open)) bySandbox.add(sandbox, connectionKey(open));
-  }
-  for (const sandbox of bySandbox.keys()) {
-    const denied = new Set(bySandbox.get(sandbox));
-    inContainer(runtime.namespaceOf(sandbox), () => {
-      for (const protocol of [TCP, UDP])
-        selectConnections(
-          (source, destination) => denied.has(connectionKey({ protocol, source, destination })),
-          protocol === TCP ? 'tcp' : 'udp',
-        );
-    });
-  }
-}
-
-function isDeniedOutside(datapath: Datapath, { protocol, source, destination }: Open): boolean {
-  const peer = { id: endAt(datapath, destination.address).identity, labels: [] };
-  if (!isOutside(peer.id)) return false;
-  const peers = [peer.id, classifyPeer(peer, false), PEER_ANY, PEER_DNS, PEER_OPEN];
-  const entries = datapath.policyMap.entriesFor(endAt(datapath, source.address).identity, peers);
-  const query = { peer, protocol, port: destination.port, sameNetwork: false, bridged: true };
-  return decide(entries, { ...query, direction: 'egress' }).verdict === 'deny';
 }
 
 /** Returns the same key for both directions. */

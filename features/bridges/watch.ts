@@ -13,7 +13,7 @@ import { type Endpoint, randomMac } from '../../network/datapath/index.ts';
 import { BridgedContainers, type ContainerSources } from './containers.ts';
 import { DockerState } from './docker-state.ts';
 import { Gate } from './gate.ts';
-import { addOpenConnections, type ConnectionSources, resetUnresolved } from './open-connections.ts';
+import { addOpenConnections, type ConnectionSources } from './open-connections.ts';
 import { HostPorts } from './ports.ts';
 import { PublishedPorts } from './published.ts';
 import type { BridgesConfig } from './settings.ts';
@@ -92,7 +92,6 @@ export class BridgeWatch {
     const bridged = (): Endpoint[] =>
       this.#sources.datapath.endpoints.list().filter(({ isBridged }) => isBridged);
     const before = new Set(bridged());
-    const added = (): Endpoint[] => bridged().filter((each) => !before.has(each));
     // Once rules hold for a container, they are not suspended for the sake of others.
     const isFirst = before.size === 0;
     try {
@@ -100,12 +99,12 @@ export class BridgeWatch {
       await this.#update();
       await this.containers.settled();
       if (isFirst) this.#configure(BridgePhase.PHASE_ADOPTING);
-      addOpenConnections(this.#sources, added());
+      const added = bridged().filter((each) => !before.has(each));
+      addOpenConnections(this.#sources, added);
     } finally {
       this.#configure(BridgePhase.PHASE_ENFORCING);
     }
     this.gate.write(this.containers.foreign);
-    resetUnresolved(this.#sources, added());
   }
 
   async #update(): Promise<void> {

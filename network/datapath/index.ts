@@ -11,7 +11,7 @@
  * The state of an earlier process stays in force until `Datapath.commit`. Before that, call `start`, restore the
  * endpoints and apply the policy.
  */
-export type { Connection } from './conntrack.ts';
+export { type Connection, Conntrack } from './conntrack.ts';
 export { Datapath } from './datapath.ts';
 export { Traffic, type TrafficCount } from './traffic.ts';
 export type { DatapathOptions } from './options.ts';

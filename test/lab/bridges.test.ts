@@ -345,10 +345,12 @@ bridges.test(
   'turning it on resets an open connection to a domain, but none that a CIDR allows',
   async (host) => {
     using _ = serveNames(host.machine, HOST, () => [WORLD]);
+    // Only the servers send, as with a subscription.
+    const publisher = ['sh', '-c', 'while echo; do sleep 0.2; done'];
     for (const port of ['7000', '7001'])
-      outside.background(['busybox', 'nc', '-ll', '-p', port, '-e', 'cat']);
+      outside.background(['busybox', 'nc', '-ll', '-p', port, '-e', ...publisher]);
     const script =
-      'for port in 7000 7001; do while :; do nc mq.test $port -e cat; sleep 0.1; done & done; wait';
+      'for port in 7000 7001; do while :; do nc mq.test $port -e wc; sleep 0.1; done & done; wait';
     await start(host, 'reader', {
       network: 'shop',
       labels: [`weir.egress=mq.test:7000, ${WORLD}/32:7001`],

@@ -16,6 +16,8 @@ const NEXT = 0xffff_ffff;
 export interface Outcome {
   /** `silent` is a drop without an event. */
   verdict: 'passes' | 'silent' | keyof typeof DropReason;
+  /** The tc action. */
+  retval: number;
   events: Event[];
   data: Buffer;
   tcIndex: number;

@@ -150,7 +150,10 @@ struct ct_end {
 struct ct_entry {
 	/* The time at which the entry expires, in ticks (tick.h). */
 	__u32 expires;
-	/* The version of the policy that has admitted the connection (`generation` in config.h). */
+	/*
+	 * The version of the policy that has admitted the connection (`generation` in config.h). 0 = none has: the agent
+	 * has added a connection that is older than the rules on Docker's bridges.
+	 */
 	__u32 generation;
 	/* The identities for which policy has decided. */
 	__u32 source_identity;

@@ -4,6 +4,9 @@
  * ICMP error is slower: during connect(), the client's kernel handles it only after a second. A reset is sent for a new
  * connection to a service without backends, for an open connection that cannot continue, and for denied egress of a
  * container with the label weir.deny-response=icmp (ENDPOINT_REJECTS).
+ *
+ * A client that only waits for data sends nothing to answer. On Docker's bridges, it gets a reset in place of its server's
+ * segment (`tcp_reset_substitute`).
  */
 #pragma once
 #include "reply.h"
@@ -118,4 +121,26 @@ static __noinline int tcp_reset_reply(struct __sk_buff *skb)
 	else
 		tcp_reset_send4(skb, context, device);
 	return 0;
+}
+
+/*
+ * Replaces a dropped segment for a container by a reset from the same sender, if the verdict has refused the connection.
+ * Returns whether the frame is now that reset.
+ */
+static __always_inline bool tcp_reset_substitute(struct __sk_buff *skb, struct context *context)
+{
+	struct packet *packet = &context->packet;
+	const __be16 server_port = packet->tuple.source_port;
+
+	if (!context->outcome.is_refused || !context->ct.reply || packet->protocol != IPPROTO_TCP)
+		return false;
+	/* Describe the segment with which the container would ask for this one. The reset is the answer to that. */
+	packet->source = packet->tuple.destination;
+	packet->destination = packet->tuple.source;
+	packet->tuple.source_port = packet->tuple.destination_port;
+	packet->tuple.destination_port = server_port;
+	packet->acknowledged = packet->sequence;
+	packet->tcp_flags = TCP_FLAG_ACK_BIT;
+	tcp_reset_reply(skb);
+	return context->outcome.action == TC_ACT_REDIRECT;
 }

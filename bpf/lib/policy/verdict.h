@@ -220,6 +220,16 @@ static __always_inline bool needs_both_ways(const struct ct_entry *entry, const 
 }
 
 /*
+ * Whether the connection leads outside, and was open before the rules began to apply on Docker's bridges. If it is denied,
+ * its client gets an error. A rule may allow its domain, whose DNS answer weir has not seen, and the client then looks
+ * up the name again.
+ */
+static __always_inline bool ct_is_unresolved(const struct ct_entry *entry, struct context *context)
+{
+	return !entry->generation && identity_is_world(responder_of(context)->identity);
+}
+
+/*
  * Decides on a packet of a known connection. `fresh` means that the entry was updated within the current period of
  * `ct_stamp`. Returns 0 or a drop reason.
  */
@@ -251,6 +261,8 @@ static __always_inline int flow_continue(struct context *context, struct ct_entr
 	reason = flow_permit(context);
 	if (reason) {
 		ct_deny(entry, context->packet.tuple.protocol, context->ct.reply);
+		if (ct_is_unresolved(entry, context))
+			context->outcome.is_refused = true;
 		return reason;
 	}
 	/*

@@ -28,7 +28,7 @@ function effects({ containers, domainLists }: api.BridgesPreview): string[][][] 
 function resetText({ containers }: api.BridgesPreview): string {
   const names = containers.flatMap(({ name, mayReset }) => (mayReset === true ? printable(name) : []));
   if (names.length === 0) return '';
-  return `Open connections under rules on domains or requests are reset, so their clients must connect again: ${names.join(', ')}\nSome kernels cannot reset them. If one hangs instead, restart its container.\n`;
+  return `Open connections under rules on domains or requests are reset, so their clients must connect again: ${names.join(', ')}\n`;
 }
 
 function planText(host: api.BridgesPreview, isOn: boolean): string {
