@@ -69,10 +69,17 @@ const PACKETS: Omit<Suite, 'part' | 'folder'>[] = [
 const API: Omit<Suite, 'part'>[] = [
   { name: 'Envoy', folder: 'test/api', files: 'requests-envoy', peers: 'envoy', concerns: PROXY },
   {
-    name: 'other engines',
+    name: 'conformance of Envoy',
     folder: 'test/conformance',
-    files: 'engines',
-    peers: 'envoy haproxy-3.0',
+    files: 'engines-envoy',
+    peers: 'envoy',
+    concerns: PROXY,
+  },
+  {
+    name: 'conformance of other HAProxies',
+    folder: 'test/conformance',
+    files: 'engines-haproxy',
+    peers: 'haproxy-3.0',
     concerns: PROXY,
   },
   {

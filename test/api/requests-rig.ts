@@ -31,7 +31,7 @@ export const SERVER6 = 'fd02::2';
 const SERVER_PORT = 20_000;
 export const SILENT: Log = { debug() {}, info() {}, warn() {}, error() {}, child: () => SILENT };
 
-/** `envoy`, or a folder with another `haproxy` than the installed one. test/conformance/engines.long.test.ts sets it. */
+/** `envoy`, or a folder with another `haproxy` than the installed one. The files test/conformance/engines-* set it. */
 const CHOSEN = process.env['WEIR_TEST_ENGINE'];
 export const ENGINE = CHOSEN === 'envoy' ? 'envoy' : 'haproxy';
 
