@@ -1852,6 +1852,8 @@ export interface ReviewEntry {
   count: number;
   /** What allowing it adds */
   allows: ProtectedRule[];
+  /** What denying it adds; empty for the entry outside */
+  denies?: ProtectedRule[];
   /** Why it cannot be allowed, or what else to know */
   note?: string;
 }
