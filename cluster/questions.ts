@@ -3,7 +3,7 @@
  * calls for them. A "question" is a named request with a JSON body. A feature registers a handler for it with `handle`,
  * and calls that handler on another host with `ask`. Without a cluster, there are no hosts to call.
  */
-import { PEER_CHANNEL_PORT, type PeerChannel } from './nodes/peer-channel.ts';
+import { PEER_CHANNEL_PORT, type PeerChannel, type RequestTimeout } from './nodes/peer-channel.ts';
 
 /**
  * A question in its wire format. `seconds` is for an older agent, which knows only one remote call: the query for the
@@ -57,19 +57,24 @@ export class Questions {
    * Sends a question to a host, and resolves to its answer. If there is none, it rejects with a message that can
    * continue a sentence, such as "it has an older version of weir".
    */
-  async ask(node: string, question: string, body: unknown, timeoutMs?: number): Promise<unknown> {
-    const answer = await this.askIfKnown(node, question, body, timeoutMs);
+  async ask(node: string, question: string, body: unknown, timeout?: RequestTimeout): Promise<unknown> {
+    const answer = await this.askIfKnown(node, question, body, timeout);
     if (answer === undefined) throw new Error('it has an older version of weir');
     return answer;
   }
 
   /** Works like `ask`, but resolves to undefined if the host's version does not know the question. */
-  async askIfKnown(node: string, question: string, body: unknown, timeoutMs?: number): Promise<unknown> {
+  async askIfKnown(
+    node: string,
+    question: string,
+    body: unknown,
+    timeout?: RequestTimeout,
+  ): Promise<unknown> {
     const observe: Question = { question, body, seconds: 0 };
     const channel = this.#hosts?.channel;
     if (channel === undefined) throw new Error('this agent is still starting');
     // The receiver (features/multi-host/outage.ts) treats a message as a call if it has the field `observe`.
-    const reply = await channel.request(node, PEER_CHANNEL_PORT, { observe }, timeoutMs);
+    const reply = await channel.request(node, PEER_CHANNEL_PORT, { observe }, timeout);
     const { answer, error } = (reply ?? {}) as { answer?: unknown; error?: string };
     if (error !== undefined) throw new Error(error);
     return answer;

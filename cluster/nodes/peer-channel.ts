@@ -21,6 +21,7 @@ import { connect, createSecureContext, createServer } from 'node:tls';
 import type { Server, TLSSocket } from 'node:tls';
 import { distantTimeout, NO_ANSWER } from '../../base/core/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
+import { CHECK_MS, DeadHostCheck, type Outage } from './dead-host.ts';
 
 export const PEER_CHANNEL_PORT = 2482;
 /** The name of the entry in the local store that has the private key. It is deleted when the host leaves its cluster. */
@@ -39,6 +40,12 @@ const ANSWER_MS = 15_000;
  */
 const MAX_CONNECTIONS = 64;
 
+/**
+ * How long a request waits for a nearby host, in ms. With a number, it ends earlier if the host is dead (dead-host.ts).
+ * Use `fullMs` where a missing answer permits or loses something, so that a wrong guess cannot do that.
+ */
+export type RequestTimeout = number | { fullMs: number };
+
 export interface Peer {
   address: string;
   /** Further addresses from which it may connect. */
@@ -55,6 +62,8 @@ export interface PeerChannelOptions {
   peers: () => ReadonlyMap<string, Peer>;
   /** Returns the round trip to a host in ms, by which the timeouts of requests grow. */
   roundTripTo?: (node: string) => number;
+  /** Returns what the probes show of a host; undefined if it runs, or if they show nothing. */
+  outageOf?: (node: string) => Outage | undefined;
 }
 
 export class PeerChannel {
@@ -106,11 +115,16 @@ export class PeerChannel {
 
   /** Resolves when the other host has handled the message. */
   async send(to: string, port: number, message: unknown): Promise<void> {
-    await this.request(to, port, message, TIMEOUT_MS);
+    await this.request(to, port, message, { fullMs: TIMEOUT_MS });
   }
 
   /** Resolves to the answer of the other host; undefined if it has none. */
-  async request(to: string, port: number, message: unknown, timeoutMs = ANSWER_MS): Promise<unknown> {
+  async request(
+    to: string,
+    port: number,
+    message: unknown,
+    timeout: RequestTimeout = ANSWER_MS,
+  ): Promise<unknown> {
     const { node: identity, peers, roundTripTo } = this.#options;
     const [host, psk] = [peers().get(to)?.address, this.#preSharedKey(to, identity)];
     if (host === undefined || psk === null) throw new Error('it has published no key');
@@ -122,10 +136,25 @@ export class PeerChannel {
       checkServerIdentity: () => undefined,
     });
     socket.setNoDelay().write(`${JSON.stringify(message)}\n`);
+    if (typeof timeout === 'number') this.#closeIfDead(socket, to);
+    const timeoutMs = typeof timeout === 'number' ? timeout : timeout.fullMs;
     const answer = await readLine(socket, distantTimeout(timeoutMs, roundTripTo?.(to))).finally(() =>
       socket.destroy(),
     );
     return answer === '\n' ? undefined : JSON.parse(answer);
+  }
+
+  /** Closes an outgoing connection as soon as its host turns out to be dead. */
+  #closeIfDead(socket: TLSSocket, node: string): void {
+    const { outageOf, roundTripTo } = this.#options;
+    const check = new DeadHostCheck(roundTripTo?.(node) ?? 0);
+    const timer = setInterval(() => {
+      if (check.isDead(outageOf?.(node))) socket.destroy();
+    }, CHECK_MS).unref();
+    socket
+      .once('connect', () => check.reach('accepted'))
+      .once('secureConnect', () => check.reach('secured'))
+      .once('close', () => clearInterval(timer));
   }
 
   /** Closes a connection that is not from a host of the cluster, or else the oldest one if its address has too many. */

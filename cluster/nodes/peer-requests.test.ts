@@ -1,10 +1,11 @@
 /** Requests and answers on the peer channel, and the connections that it closes. */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
+import { CHECK_MS, type Outage } from './dead-host.ts';
 import { type Peer, PeerChannel } from './peer-channel.ts';
 
 const HOST = '127.0.0.1';
@@ -16,12 +17,14 @@ async function start(
   roundTripMs = 0,
 ) {
   const peers = new Map<string, Peer>();
+  const probes: { outage?: Outage } = {};
   const open = async (node: string): Promise<PeerChannel> => {
     const channel = await PeerChannel.open({
       local: memoryStore(),
       node,
       peers: () => peers,
       roundTripTo: () => roundTripMs,
+      outageOf: () => probes.outage,
     });
     peers.set(node, { address: HOST, publicKey: channel.publicKey });
     return channel;
@@ -29,7 +32,7 @@ async function start(
   const [a, b] = [await open('a'), await open('b')];
   const server = await b.listen(0, onMessage);
   context.after(() => void server.close());
-  return { a, b, peers, server, port: (server.address() as AddressInfo).port };
+  return { a, b, peers, probes, server, port: (server.address() as AddressInfo).port };
 }
 
 test('a host keeps its key after a restart, without writing it again', async () => {
@@ -112,4 +115,57 @@ test('listening fails if the port is in use', async (context) => {
 test('the time limit of a request grows with the round trip to the host', async (context) => {
   const { a, port } = await start(context, () => sleep(50, 'late'), 1_500);
   assert.equal(await a.request('b', port, 'hello', 1), 'late');
+});
+
+/** The tests below would not end if a request waited for this timeout. */
+const DAY_MS = 86_400_000;
+
+/** Returns host a and its checks of dead hosts, which only `check` runs. `asked` resolves when b has a request. */
+async function startSlow(context: TestContext) {
+  context.mock.timers.enable({ apis: ['setInterval'] });
+  const handler = new EventEmitter();
+  const hosts = await start(context, async () => {
+    handler.emit('asked');
+    return (await once(handler, 'answer'))[0];
+  });
+  const check = (outage: Outage): void => {
+    hosts.probes.outage = outage;
+    context.mock.timers.tick(20 * CHECK_MS);
+  };
+  return { ...hosts, check, asked: once(handler, 'asked'), answer: () => handler.emit('answer', 'late') };
+}
+
+test('a request ends before its timeout if a host that is down does not accept the connection', async (context) => {
+  const { a, port, check } = await startSlow(context);
+  const request = a.request('b', port, 'hello', DAY_MS);
+  check('down');
+  await assert.rejects(request, /no answer/);
+});
+
+test('a request ends before its timeout if the host goes down during its work', async (context) => {
+  const { a, port, check, asked } = await startSlow(context);
+  const request = a.request('b', port, 'hello', DAY_MS);
+  await asked;
+  check('suspect');
+  check('down');
+  await assert.rejects(request, /no answer/);
+});
+
+test('a slow host is awaited that still counts as down, or then seems frozen', async (context) => {
+  const { a, port, check, asked, answer } = await startSlow(context);
+  const request = a.request('b', port, 'hello', DAY_MS);
+  await asked;
+  check('down');
+  check('frozen');
+  answer();
+  assert.equal(await request, 'late');
+});
+
+test('a request with a full timeout ignores the probes', async (context) => {
+  const { a, port, check, asked, answer } = await startSlow(context);
+  const request = a.request('b', port, 'hello', { fullMs: DAY_MS });
+  check('down');
+  await Promise.race([asked, request]);
+  answer();
+  assert.equal(await request, 'late');
 });

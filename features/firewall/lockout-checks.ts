@@ -156,12 +156,9 @@ export class Lockout {
    */
   async #ask(host: string, rules: readonly Rule[]): Promise<(SshConnection & { host: string })[]> {
     try {
-      const cut = (await this.#parts.questions.ask(
-        host,
-        LOCKOUT_QUESTION,
-        rules,
-        ANSWER_MS,
-      )) as SshConnection[];
+      const cut = (await this.#parts.questions.ask(host, LOCKOUT_QUESTION, rules, {
+        fullMs: ANSWER_MS,
+      })) as SshConnection[];
       return cut.map((connection) => ({ ...connection, host }));
     } catch (error) {
       this.#parts.log.warn('cannot check the SSH connections of another host', {

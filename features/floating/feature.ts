@@ -126,7 +126,8 @@ export const floatingSubsystem = defineSubsystem({
   open: (inputs) => {
     const { config, supervisor, datapath, networks, health, services, questions, floatingRanges } = inputs;
     const { table, reports, netlink } = floatingRanges;
-    const ask: Ask = (...question) => questions.askIfKnown(...question);
+    // A host that does not answer cannot object to a range or defend an address, so it gets the full timeout.
+    const ask: Ask = (host, question, body, fullMs) => questions.askIfKnown(host, question, body, { fullMs });
     const devices = new Devices({ netlink, uplinks: () => datapath.uplinks.current });
     // An agent that runs in a container, as the managed plugin does, does not run the user's program from the setting
     // `floating-hook`.

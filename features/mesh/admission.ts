@@ -90,7 +90,7 @@ export async function checkHosts(hosts: OwnHosts, query: HostQuery): Promise<str
   const { questions, checkQuestion } = hosts;
   const { others } = questions;
   const asked = Promise.allSettled(
-    others.map((name) => questions.askIfKnown(name, checkQuestion, query, ANSWER_MS)),
+    others.map((name) => questions.askIfKnown(name, checkQuestion, query, { fullMs: ANSWER_MS })),
   );
   requireNoProblem(await hosts.check(query), `host ${hosts.node} of cluster ${query.self.name}`);
   const answers = await asked;

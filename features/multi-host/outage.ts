@@ -141,6 +141,7 @@ export function openOutageExchange(options: Options): Subsystem {
       node: cluster.node,
       peers: () => hosts.peers,
       roundTripTo: (node) => hosts.roundTripTo(node),
+      outageOf: (node) => hosts.health.outageOf(node),
     });
     hosts.channel = channel;
     sender ??= new Sender(channel, containers, hosts);

@@ -68,6 +68,8 @@ export class Protector {
   readonly withdrawal: Withdrawal;
   readonly #sources: ProtectorSources;
   readonly #views = new WeakMap<readonly Rule[], PolicyView>();
+  /** The hosts whose last answer has shown a release that can enforce these rules. */
+  readonly #upToDate = new Set<string>();
 
   constructor(sources: ProtectorSources) {
     this.#sources = sources;
@@ -131,7 +133,7 @@ export class Protector {
   }
 
   async review(listsOutside = false): Promise<api.Review> {
-    const { entries, unavailable } = await this.#reports();
+    const { entries, unavailable } = await this.#reports('read');
     return {
       entries: await inTurns(entryViews(this.view(), listsOutside ? entries : withOneForScanners(entries))),
       unavailable,
@@ -225,13 +227,22 @@ export class Protector {
     };
   }
 
-  async #reports(): Promise<Reports> {
+  /**
+   * Collects the reports of all hosts. A host that does not answer passes `requireRelease`, so before a change, a host
+   * whose release is unknown gets the full timeout.
+   */
+  async #reports(purpose: 'read' | 'change' = 'change'): Promise<Reports> {
     const { questions } = this.#sources;
     const [unavailable, earlier] = [[] as api.UnavailableHost[], [] as string[]];
     const ask = async (node: string): Promise<Report[]> => {
       try {
-        const answer = await questions.askIfKnown(node, QUESTION, {}, ANSWER_MS);
-        if (answer !== undefined) return [answer as Report];
+        const timeout = purpose === 'read' || this.#upToDate.has(node) ? ANSWER_MS : { fullMs: ANSWER_MS };
+        const answer = await questions.askIfKnown(node, QUESTION, {}, timeout);
+        if (answer !== undefined) {
+          this.#upToDate.add(node);
+          return [answer as Report];
+        }
+        this.#upToDate.delete(node);
         earlier.push(node);
         unavailable.push({ node, reason: 'it has an older version of weir' });
       } catch (error) {

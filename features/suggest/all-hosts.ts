@@ -103,7 +103,7 @@ async function ofAllHosts(
   const all = await Promise.all([
     collectObservations(sources, query),
     ...otherHosts(sources).map((node) =>
-      requestFrom(sources, node, query, tolerance?.answerMs).catch(tolerance?.onMissing),
+      requestFrom(sources, node, query, tolerance).catch(tolerance?.onMissing),
     ),
   ]);
   return all.flatMap((each) => each ?? []);
@@ -113,12 +113,15 @@ async function requestFrom(
   { hosts }: SuggestSources,
   node: string,
   observe: ObservationQuery,
-  answerMs = ANSWER_MS,
+  tolerance: Tolerance | undefined,
 ): Promise<Observations> {
+  const answerMs = tolerance?.answerMs ?? ANSWER_MS;
+  // With a tolerance, rules are made without the connections of a host that does not answer.
+  const timeout = tolerance === undefined ? answerMs : { fullMs: answerMs };
   let timer: NodeJS.Timeout | undefined;
   try {
     const answer = await Promise.race([
-      hosts?.channel?.request(node, PEER_CHANNEL_PORT, { observe }, answerMs),
+      hosts?.channel?.request(node, PEER_CHANNEL_PORT, { observe }, timeout),
       new Promise(
         (resolve) => (timer = setTimeout(resolve, distantTimeout(answerMs, hosts?.roundTripTo(node)))),
       ),

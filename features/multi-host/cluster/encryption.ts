@@ -125,7 +125,7 @@ async function requireAllHosts(parts: Sources): Promise<void> {
   const names = [config.nodeName, ...questions.others];
   const answers = await Promise.allSettled([
     canEncrypt(encryption!),
-    ...questions.others.map((name) => questions.ask(name, QUESTION, {}, ANSWER_MS)),
+    ...questions.others.map((name) => questions.ask(name, QUESTION, {}, { fullMs: ANSWER_MS })),
   ]);
   const reasons = answers.flatMap((answer, index) =>
     answer.status === 'rejected' ? `${names[index]}: ${(answer.reason as Error).message}` : [],

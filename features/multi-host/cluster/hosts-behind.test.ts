@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
-import { Confirmations } from '../../../cluster/index.ts';
+import { Confirmations, type Outage } from '../../../cluster/index.ts';
 import { awaitHosts, compareHosts } from './hosts-behind.ts';
 
 /** `member` has an entry in etcd and enforces revision 4, `cut` only answers probes, and `off` does neither. */
-async function setUp() {
+async function setUp(outage?: Outage) {
   const store = { ...memoryStore(), isConnected: true, watch: () => ({ close: () => {} }) };
   await store.put('applied/member', { containers: 0, policy: 4 });
   const confirmations = new Confirmations({ store, node: 'own', put: async () => {}, count: () => 4 });
@@ -14,7 +14,10 @@ async function setUp() {
     cluster: { store, confirmations, nodes: { isPresent: (name) => name === 'member' } },
     hosts: {
       peers: new Map(['member', 'cut', 'off'].map((name) => [name, { address: name }])),
-      health: { of: (name) => sketchOf({ state: name === 'cut' ? 'reachable' : 'unreachable' }) },
+      health: {
+        of: (name) => sketchOf({ state: name === 'cut' ? 'reachable' : 'unreachable' }),
+        outageOf: () => outage,
+      },
       roundTripTo: () => 600,
     },
   });
@@ -39,4 +42,11 @@ test('a change waits longer for a distant host, and names a host without etcd wi
   assert.deepEqual([await awaitHosts(parts, 1), await awaitHosts(parts, 4)], [[], ['cut']]);
   const { hosts, timeoutMs } = wait.mock.calls[0]!.arguments[2];
   assert.deepEqual([hosts(), timeoutMs], [['member'], 6_800]);
+});
+
+test('a change names a dead host that still has its entry in etcd, without waiting for it', async (t) => {
+  const { confirmations, parts } = await setUp('down');
+  const wait = t.mock.method(confirmations, 'wait');
+  assert.deepEqual(await awaitHosts(parts, 5), ['cut', 'member']);
+  assert.deepEqual(wait.mock.calls[0]!.arguments[2].hosts(), []);
 });

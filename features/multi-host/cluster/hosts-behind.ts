@@ -26,8 +26,10 @@ function livingHosts({ cluster: { nodes }, hosts: { peers, health } }: Sources):
 export async function awaitHosts(parts: Sources, revision: number): Promise<string[]> {
   const { confirmations, nodes, store } = parts.cluster;
   if (revision === FIRST_REVISION) return [];
-  // A host without an entry in etcd cannot confirm anything, so waiting for it would only delay each change.
-  const hosts = (): string[] => livingHosts(parts).filter((name) => nodes.isPresent(name));
+  // A host that is dead or has no entry in etcd cannot confirm anything, so waiting for it would only delay each change.
+  const canConfirm = (name: string): boolean =>
+    nodes.isPresent(name) && parts.hosts.health.outageOf(name) === undefined;
+  const hosts = (): string[] => livingHosts(parts).filter(canConfirm);
   const farthest = Math.max(0, ...hosts().map((name) => parts.hosts.roundTripTo(name)));
   const timeoutMs = distantTimeout(CONFIRM_MS, farthest + (store.roundTripMs ?? 0));
   await confirmations.wait('policy', revision, { hosts, timeoutMs });

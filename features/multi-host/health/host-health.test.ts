@@ -9,7 +9,7 @@ function setUp() {
   const store = { isPresent: true, isLost: false };
   const health = new HostHealth('host1', { isPresent: () => store.isPresent, isLost: () => store.isLost });
   health.prober.set(new Map([['host2', { address: '192.0.2.2', mtu: 1450 }]]));
-  const rounds = (answer?: { boot: number; idleSeconds: number }): void => {
+  const rounds = (answer?: { boot: number; idleSeconds: number }, count = 8): void => {
     const requests: Parameters<ProbeTransport['send']>[0][] = [];
     const transport: ProbeTransport = {
       send: (request) => void requests.push(request),
@@ -19,7 +19,7 @@ function setUp() {
         return false;
       },
     };
-    for (let round = 0; round < 8; round++) health.prober.round(transport);
+    for (let round = 0; round < count; round++) health.prober.round(transport);
   };
   return { store, health, rounds };
 }
@@ -44,6 +44,17 @@ test('the shared store decides about a host without probes, and its timeout is r
   health.review(['host2', 'old']);
   health.review(['host2', 'old']);
   assert.deepEqual([health.isLost('old'), changes], [true, 1]);
+});
+
+test('a host has an outage if it misses several probes or its agent sends none, unless its port is open', (t) => {
+  const { health, rounds } = setUp();
+  const after = (...probes: Parameters<typeof rounds>) => (rounds(...probes), health.outageOf('host2'));
+  assert.deepEqual([after(undefined, 5), health.outageOf('old')], [undefined, undefined]);
+  assert.equal(after({ boot: 7, idleSeconds: 2 }), 'frozen');
+  assert.equal(after({ boot: 7, idleSeconds: 1 }), undefined);
+  assert.deepEqual([after(undefined, 2), after(undefined, 1), after()], [undefined, 'suspect', 'down']);
+  t.mock.method(health.channels, 'stateOf', () => 'open');
+  assert.equal(health.outageOf('host2'), undefined);
 });
 
 test('containers from before a reboot of their host are lost', () => {

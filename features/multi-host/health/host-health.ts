@@ -7,6 +7,7 @@
 import { Listeners } from '../../../base/core/index.ts';
 import {
   type Nodes,
+  type Outage,
   PEER_CHANNEL_PORT,
   type PortState,
   type ProbedHost,
@@ -22,6 +23,8 @@ import {
 const STOPPED_SECONDS = 30;
 /** An agent counts as running if it has sent a probe within this time. Its host reports that in each reply. */
 const RUNNING_SECONDS = 2;
+/** The number of missed probes after which a nearby host that accepts no connection is no longer awaited. */
+const SUSPECT_MISSES = 3;
 /** The interval between two runs of `ChannelChecks`. */
 const EVERY_MS = 4_000;
 /** The time until the second check of a port that does not answer. */
@@ -83,6 +86,16 @@ export class HostHealth {
   isReady(node: string): boolean {
     const hasAgent = (this.#idleSeconds(node) ?? Infinity) < RUNNING_SECONDS;
     return !this.isUnreachable(node) && (hasAgent || this.#nodes.isPresent(node));
+  }
+
+  /** Returns why a host may not answer requests; undefined if it runs, or if the probes show nothing. */
+  outageOf(node: string): Outage | undefined {
+    const host = this.of(node);
+    if (host === undefined || host.state === 'unknown') return undefined;
+    // If the agent's port is open, only the tunnel is blocked.
+    if (host.state === 'unreachable') return this.channels.stateOf(host) === 'open' ? undefined : 'down';
+    if (host.misses >= SUSPECT_MISSES + host.lag) return 'suspect';
+    return (host.reply?.idleSeconds ?? 0) >= RUNNING_SECONDS ? 'frozen' : undefined;
   }
 
   /**
