@@ -23,6 +23,9 @@ import { amendConnection, selectAffinity } from './former-connections.ts';
 /**
  * The maps that the constructor copies, before the agent restores its own state. The new agent needs their entries
  * until it has done so. docs/reference/maps.md describes each map.
+ *
+ * The agent could rebuild weir_ipcache, but only this map has the identity numbers of address ranges and DNS names.
+ * weir_request and weir_ct contain these numbers. With other ones, connections would get the L7 rules of other servers.
  */
 const STATE = [
   'weir_config',
@@ -38,6 +41,7 @@ const STATE = [
   'weir_name',
   'weir_health',
   'weir_metrics',
+  'weir_ipcache',
   'weir_request',
   'weir_released',
   'weir_former',
@@ -132,7 +136,8 @@ export class MapMigration {
 
   /**
    * `map` returns a new map by name. `isResumed` means that an earlier process has filled the new maps, and some programs
-   * use them. Otherwise this fills the maps that the agent reads when it starts.
+   * use them. Otherwise this fills the maps that the agent reads when it starts, and throws MapFullError if one of them
+   * is too small.
    */
   constructor(folders: PinFolders, map: (name: string) => BpfMap, isResumed: boolean) {
     this.#folders = folders;
@@ -143,7 +148,12 @@ export class MapMigration {
       if (old !== undefined) this.#old.set(name, old);
     }
     const state = STATE.map((from) => ({ from }));
-    if (!isResumed) copy(this.#conversions(state), { onlyNew: false });
+    try {
+      if (!isResumed) copy(this.#conversions(state), { onlyNew: false });
+    } catch (error) {
+      this.close();
+      throw error;
+    }
   }
 
   /**

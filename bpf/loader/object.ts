@@ -125,8 +125,13 @@ export class DatapathObject {
     this.#mapPins = folders.maps;
     const opened = open(folders, options);
     this.#object = opened.object;
-    if (opened.isMigration)
-      this.#migration = new MapMigration(folders, (name) => this.#object.map(name), opened.isResumed);
+    try {
+      if (opened.isMigration)
+        this.#migration = new MapMigration(folders, (name) => this.#object.map(name), opened.isResumed);
+    } catch (error) {
+      this.#object.close();
+      throw error;
+    }
     this.maps = openMaps(this.#object);
     this.maps.ctSize.set(0, this.maps.ct.map.maxEntries);
   }

@@ -21,9 +21,8 @@
  * services, and a floating address waits for the firewall rules. Parts that forwarding does not need are subsystems of
  * their own (network/subsystems/datapath-parts.ts).
  */
-import { join } from 'node:path';
 import { cidrContains, Listeners, parseCidr } from '../../base/core/index.ts';
-import { ConfigFlag, DatapathObject } from '../../bpf/index.ts';
+import { ConfigFlag, type DatapathObject } from '../../bpf/index.ts';
 import { CidrIdentities, RESERVED } from '../../base/identity/index.ts';
 import { hasFeature, hasIpv6, Netlink, readChains, readSysctl } from '../../base/kernel/index.ts';
 import { boundAddresses, holdPort, portUser } from '../../base/kernel/index.ts';
@@ -34,7 +33,7 @@ import { ConnectionSweeps } from './connection-sweeps.ts';
 import { Conntrack } from './conntrack.ts';
 import type { DatapathOptions } from './options.ts';
 import { HostChanges } from './host-changes.ts';
-import { lockDatapath } from './lock.ts';
+import { loadLocked } from './lock.ts';
 import { BridgePorts } from './endpoint/bridge-ports.ts';
 import { EndpointDevices } from './endpoint/device.ts';
 import { EndpointTable, isOnWeirNetwork } from './endpoint/table.ts';
@@ -127,12 +126,10 @@ export class Datapath {
   /** Throws HostError DATAPATH_IN_USE if another process uses the datapath. The kernel is unchanged then. */
   constructor(options: DatapathOptions) {
     this.#options = options;
-    this.#lock = options.early?.lock ?? lockDatapath(join(options.bpffs, 'weir'));
-    const { bpffs, log, supervisor, nodeAddresses, context, tcx = hasFeature('tcx') } = options;
+    const { log, supervisor, nodeAddresses, context, tcx = hasFeature('tcx') } = options;
     const { subnets = () => [], declaredRules = () => [], routing = 'vxlan', mesh } = options;
     const tunnel = (): Tunnel | undefined => this.#tunnel();
-    const { mapSizes: maxEntries = {}, early } = options;
-    this.object = new DatapathObject({ bpffs, tcx, maxEntries, loaded: early?.object });
+    [this.object, this.#lock] = loadLocked(options, tcx);
     const [object, maps] = [this.object, this.object.maps];
     const netlink = (this.netlink = Netlink.open());
     this.#formerPorts = configure(maps.config, options);

@@ -23,3 +23,8 @@ test('loads the programs early only if they were loaded before and are not in us
   await second.close();
   await rig.openDatapath(bpffs.path).close();
 });
+
+test('a start that cannot load its maps does not block the next one', async () => {
+  assert.throws(() => rig.openDatapath(bpffs.path, { mapSizes: { weir_ipcache: 0 } }));
+  await rig.openDatapath(bpffs.path).close();
+});

@@ -39,10 +39,12 @@ class Host implements AsyncDisposable {
   }
 
   /** Starts a process. Another `size` gives it maps of another layout, and another `release` other programs. */
-  start({ size = 16, release = 0 } = {}): DatapathObject {
+  start({ size = 16, release = 0, ipcache = 8 } = {}): DatapathObject {
     this.#object?.close();
+    this.#object = undefined;
     const elf = Buffer.concat([ELF, Buffer.alloc(release)]);
-    const options = { bpffs: this.#bpffs.path, tcx: this.#tcx, elf, maxEntries: { weir_ct: size } };
+    const maxEntries = { weir_ct: size, weir_ipcache: ipcache };
+    const options = { bpffs: this.#bpffs.path, tcx: this.#tcx, elf, maxEntries };
     return (this.#object = new DatapathObject(options));
   }
 
@@ -163,6 +165,14 @@ test('a migration that has begun to swap programs is continued, and any other on
     assert.deepEqual([read(last, ...maps), last.maps.ctSize.get(0)], [expected, size]);
     assert.deepEqual(host.folders(), ['links', 'maps', 'programs']);
   }
+});
+
+test('a migration to a map that is too small fails without a leak, and one to a larger map succeeds', async () => {
+  await using host = new Host(false);
+  const ipcache = host.start().map('weir_ipcache');
+  for (const key of [0, 1]) ipcache.update(Buffer.alloc(4, key), KEY);
+  assert.throws(() => host.start({ ipcache: 1 }), { code: 'MAP_FULL' });
+  assert.equal(host.start({ ipcache: 2 }).map('weir_ipcache').count(), 2);
 });
 
 test(

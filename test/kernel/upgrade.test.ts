@@ -236,3 +236,54 @@ for (const tcx of variants([hasTcx, !hasTcx])) {
     },
   );
 }
+
+/** web has different rules on requests for two domains and for a range. */
+const REQUEST_RULES = parsePolicy(
+  JSON.stringify([
+    {
+      endpointSelector: { matchLabels: { id: String(255 + WEB) } },
+      egress: [
+        { toFQDNs: [{ matchName: 'a.example' }] },
+        { toFQDNs: [{ matchName: 'b.example' }] },
+        { toCIDR: ['198.51.100.0/24'] },
+      ].map((peer, at) => ({
+        ...peer,
+        toPorts: [{ ports: [{ port: '80', protocol: 'TCP' }], rules: { http: [{ path: `/${at}` }] } }],
+      })),
+    },
+  ]),
+  'policy.json',
+);
+const NAMES = { 'a.example': '203.0.113.1', 'b.example': '203.0.113.2' };
+
+/** Returns the number of web's set of rules on requests for each server, as the programs find it. */
+function setsOfServers({ object: { maps } }: Datapath): (number | undefined)[] {
+  return [...Object.values(NAMES), '198.51.100.1'].map((address) => {
+    const { identity } = maps.ipcache.get({ prefixLength: 128, address })!;
+    return [...maps.request.entries()].find(([{ peer, port }]) => peer === identity && port === 80)?.[1].far;
+  });
+}
+
+test('a migration keeps the rules on requests of each domain and range', async () => {
+  using bpffs = scratchBpffs();
+  const resolve = ({ enforcement }: Datapath): void =>
+    Object.entries(NAMES).forEach(([name, address]) => enforcement.addNames(name, [address]));
+  const first = rig.openDatapath(bpffs.path);
+  await rig.adopt(first, [WEB], REQUEST_RULES);
+  resolve(first);
+  const sets = setsOfServers(first);
+  assert.equal(new Set(sets.filter(Boolean)).size, 3);
+  await first.close();
+
+  const second = rig.openDatapath(bpffs.path, { mapSizes: { weir_policy: 4096 } });
+  try {
+    assert.ok(second.object.isMigrating);
+    resolve(second);
+    await rig.adopt(second, [WEB], REQUEST_RULES);
+    assert.deepEqual(setsOfServers(second), sets);
+  } finally {
+    await second.removeEndpoint(`endpoint-${WEB}`);
+    await second.close();
+    await tearDownHost(netlink);
+  }
+});

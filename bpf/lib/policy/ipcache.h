@@ -56,7 +56,7 @@ struct ipcache_entry {
 
 /*
  * @map address or prefix that is not a container of this host → its identity and, for a container of another host, that
- * host | agent | rebuilt
+ * host | agent | copied
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
