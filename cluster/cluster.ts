@@ -24,6 +24,8 @@ export interface Cluster {
   urls: string[];
   /** The shared store, in etcd. */
   store: Store;
+  /** The folder for the journals of other hosts' records (record-journal.ts). */
+  journals: string;
   /** The hosts whose agents run. */
   nodes: Nodes;
   /** Shows how far each host has applied the policy and the containers of other hosts. */

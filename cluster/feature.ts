@@ -13,6 +13,7 @@ import { ManagedCluster } from './managed/managed-cluster.ts';
 import { MeshSettings } from './mesh-settings.ts';
 import { openCluster } from './open-cluster.ts';
 import { Questions } from './questions.ts';
+import { JOURNAL_FOLDER } from './record-journal.ts';
 import { type ClusterConfig, clusterSettings } from './settings.ts';
 import { type api, beginStream, type Routes } from '../base/core/index.ts';
 import type { Entry, Store, WatchEvent } from '../base/kvstore/index.ts';
@@ -119,4 +120,5 @@ export function storeRoutes(own: ReadStore, shared: ReadStore | undefined): Rout
 export const clusterFeature: Feature<ClusterConfig> = {
   subsystems: [clusterSubsystem, meshSettingsSubsystem, questionsSubsystem],
   cleanUp: leaveCluster,
+  runFiles: [JOURNAL_FOLDER],
 };

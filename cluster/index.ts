@@ -60,6 +60,7 @@ export { hasBlock, IdentityBlocks } from './claims/identity-blocks.ts';
 export { Nodes } from './nodes/nodes.ts';
 export type { Node, NodeFacts } from './nodes/nodes.ts';
 export { type Peer, PEER_CHANNEL_PORT, PeerChannel } from './nodes/peer-channel.ts';
+export { type RecordChange, RecordJournal } from './record-journal.ts';
 export { SharedRecords } from './shared-records.ts';
 export { Slices } from './claims/slices.ts';
 export type { Access, Certificates, Cluster } from './cluster.ts';

@@ -8,7 +8,7 @@
  * of numbers before it can start in a cluster, so `prepare` claims the first one when the host enters a cluster.
  */
 import { randomUUID } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HostError, type Log, monotonicClock, type Subsystem } from '../base/core/index.ts';
@@ -21,6 +21,7 @@ import { ManagedCluster } from './managed/managed-cluster.ts';
 import { CERTIFICATE_FILES, type Membership } from './managed/membership.ts';
 import { Confirmations } from './nodes/confirmations.ts';
 import { Nodes } from './nodes/nodes.ts';
+import { JOURNAL_FOLDER } from './record-journal.ts';
 import type { ClusterConfig } from './settings.ts';
 import { Claims } from './claims/claims.ts';
 import { firstWithName, IdentityBlocks } from './claims/identity-blocks.ts';
@@ -199,8 +200,10 @@ export async function openCluster(
   const { stateDir, nodeName } = config;
   const managed = new ManagedCluster({ stateDir, node: nodeName, log: log.child('cluster') });
   const access = storeAccess(config, managed);
+  const journals = join(config.runDir, JOURNAL_FOLDER);
   if (access === undefined) {
     // This deletes what is left of a cluster that the host has left.
+    rmSync(journals, { recursive: true, force: true });
     for (const { key } of await local.list(CLUSTER_KEY_PREFIX)) await local.delete(key);
     return { cluster: undefined, managed };
   }
@@ -234,6 +237,7 @@ export async function openCluster(
     name,
     urls,
     store,
+    journals,
     nodes,
     confirmations,
     claims,

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, mock, test } from 'node:test';
@@ -11,10 +11,16 @@ import { SharedRecords } from './shared-records.ts';
 const folder = mkdtempSync(join(tmpdir(), 'weir-records-'));
 after(() => rmSync(folder, { recursive: true }));
 
+/** Returns the options of a host whose journal no earlier process has written. */
+function optionsOf(store: Store, node: string, local = store) {
+  const journals = mkdtempSync(join(folder, 'journals-'));
+  return { store, local, journals, prefix: 'things/', node, onChange: () => {} };
+}
+
 function open(store: Store, node: string, local = store) {
   let seen: [string, number][] = [];
   const records = new SharedRecords<number>({
-    ...{ store, local, prefix: 'things/', node },
+    ...optionsOf(store, node, local),
     onChange: (others) => (seen = [...others]),
   });
   records.open();
@@ -47,7 +53,7 @@ test('restores the records from the shared store if there is no local copy', asy
   const one = open(store, 'one');
   await one.records.publish(new Map([['a', 1]]));
   const restored = async (shared: Store): Promise<[string, number][]> => {
-    const options = { store: shared, local, prefix: 'things/', node: 'two', onChange: () => {} };
+    const options = optionsOf(shared, 'two', local);
     return [...(await new SharedRecords<number>(options).restore())];
   };
   assert.deepEqual(await restored(store), [['one/a', 1]]);
@@ -66,7 +72,7 @@ test('restores records that the local copy lacks if the current ones are needed'
   await two.records.keepCopy();
   await one.records.publish(new Map([['a', 1], ['b', 2]])); // oxfmt-ignore
   const restored = async (current: boolean): Promise<string[]> => {
-    const options = { store, local: store, prefix: 'things/', node: 'two', onChange: () => {} };
+    const options = optionsOf(store, 'two');
     return [...(await new SharedRecords<number>(options).restore({ current })).keys()];
   };
   assert.deepEqual(await restored(false), ['one/a']);
@@ -162,13 +168,7 @@ test('ignores events that are older than the last write', async () => {
 test('the local copy also has the records that existed before the first start', async () => {
   const store = await openEmbeddedStore({ file: join(folder, 'before.json'), log: silentLog });
   await store.put('things/one/a', 1);
-  const records = new SharedRecords({
-    store,
-    local: store,
-    prefix: 'things/',
-    node: 'two',
-    onChange: () => {},
-  });
+  const records = new SharedRecords(optionsOf(store, 'two'));
   await records.restore();
   await records.keepCopy();
   assert.equal((await store.get('cluster/things/one/a'))?.value, 1);
@@ -195,13 +195,7 @@ test('records that a host sends itself count until it has written them, but not 
 test('writes large records in transactions that etcd accepts', async () => {
   const store = await openEmbeddedStore({ file: join(folder, 'large.json'), log: silentLog });
   const apply = mock.method(store, 'apply');
-  const records = new SharedRecords<string>({
-    store,
-    local: store,
-    prefix: 'things/',
-    node: 'one',
-    onChange: () => {},
-  });
+  const records = new SharedRecords<string>(optionsOf(store, 'one'));
   await records.publish(new Map(Array.from({ length: 100 }, (_, at) => [`name${at}`, 'x'.repeat(20_000)])));
   assert.ok(apply.mock.calls.every((call) => JSON.stringify(call.arguments).length < 1_500_000));
   assert.equal((await store.list('things/')).length, 100);
@@ -211,7 +205,7 @@ test('writes large records in transactions that etcd accepts', async () => {
 test('the local copy of hundreds of records takes several writes, and a failed one is repeated', async (t) => {
   const store = await openEmbeddedStore({ file: join(folder, 'many.json'), log: silentLog });
   await store.apply(Array.from({ length: 600 }, (_, value) => ({ put: `things/one/${value}`, value })));
-  const options = { store, local: store, prefix: 'things/', node: 'two', onChange: () => {} };
+  const options = optionsOf(store, 'two');
   const records = new SharedRecords<number>(options);
   await records.restore();
   const apply = t.mock.method(store, 'apply');
@@ -223,5 +217,39 @@ test('the local copy of hundreds of records takes several writes, and a failed o
     [250, 250, 250, 100],
   );
   assert.equal((await store.list('cluster/things/')).length, 600);
+  await store.close();
+});
+
+test('a process that is killed at any change leaves all records to the next one, also without the shared store', async (t) => {
+  const store = await openEmbeddedStore({ file: join(folder, 'killed.json'), log: silentLog });
+  const options = optionsOf(store, 'own');
+  const down = { ...store, list: () => Promise.reject(new Error('down')) };
+  const restart = (): SharedRecords<number> => new SharedRecords({ ...options, store: down });
+  const records = new SharedRecords<number>(options);
+  const restores = async (expected: object): Promise<void> =>
+    assert.deepEqual(Object.fromEntries(await restart().restore()), expected);
+  await store.put('things/one/a', 1);
+  await records.restore();
+  await restores({ 'one/a': 1 });
+  await records.keepCopy();
+  await store.apply([{ delete: 'things/one/a' }, { put: 'things/one/b', value: 2 }]);
+  records.open();
+  await records.followed(await store.put('things/one/c', 3), 60_000);
+  await restores({ 'one/b': 2, 'one/c': 3 });
+  records.close();
+  records.receive('two', [['d', 4]]);
+  await restores({ 'one/b': 2, 'one/c': 3, 'two/d': 4 });
+
+  const written = records.keepCopy();
+  records.receive('two', [['d', 5]]);
+  await written;
+  const next = restart();
+  await next.restore();
+  const failing = t.mock.method(store, 'apply', () => Promise.reject(new Error('the disk is full')));
+  await assert.rejects(next.keepCopy(), /disk is full/);
+  failing.mock.restore();
+  await next.keepCopy();
+  assert.deepEqual(readdirSync(options.journals), []);
+  await restores({ 'one/b': 2, 'one/c': 3, 'two/d': 5 });
   await store.close();
 });

@@ -7,15 +7,17 @@
  * A host writes only the records that have changed, and watches those of the others. Two fallbacks cover an outage of
  * the shared store: the local store has a copy of the others' records for a restart, and a host can send its records
  * directly (`receive`). For 30 seconds, records that were sent directly take precedence over a listing of the shared
- * store.
+ * store. A change is in a journal (record-journal.ts) until the copy has it.
  *
  * For example, the host `a` publishes its container at 10.77.0.2 under the key "containers/a/10.77.0.2". The host `b`
  * gets `onChange` for "a/10.77.0.2", and copies the record to "cluster/containers/a/10.77.0.2" in its local store.
  */
+import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { Changes, isSameJson, KeyedLock, Listeners, monotonicClock } from '../base/core/index.ts';
 import type { Entry, Operation, Store, Watch, WatchEvent } from '../base/kvstore/index.ts';
+import { type RecordChange, RecordJournal } from './record-journal.ts';
 
 /** Largest number of operations in one transaction; etcd's default limit is 128. */
 const BATCH = 100;
@@ -33,6 +35,8 @@ export interface RecordsOptions<T> {
   store: Store;
   /** This host's own store, for the copy. */
   local: Store;
+  /** The folder for the journal of the copy. */
+  journals: string;
   /** Prefix of the keys, such as "containers/". */
   prefix: string;
   /** Name of this host. */
@@ -64,6 +68,7 @@ export class SharedRecords<T> {
   readonly #writes = new KeyedLock();
   /** The keys ("NODE/NAME") of other hosts' records that `keepCopy` must still write to the local copy. */
   readonly #uncopied = new Set<string>();
+  readonly #journal: RecordJournal;
   /**
    * The hosts that have sent their records directly. Until the time in the map, these records take precedence over a
    * listing of the shared store. The time is 0 once the host has written them to the shared store again.
@@ -81,21 +86,27 @@ export class SharedRecords<T> {
 
   constructor(options: RecordsOptions<T>) {
     this.#options = options;
+    const path = join(options.journals, `${basename(options.prefix)}.jsonl`);
+    this.#journal = new RecordJournal(path, () => this.#withValues([...this.#uncopied]));
   }
 
   /**
-   * Reads the records of other hosts from the local copy, which may lack the changes of the last seconds. With
-   * `current`, or if there is no copy, it also reads the shared store, unless that does not answer within a second.
+   * Reads the records of other hosts as the previous process last knew them, from the local copy and its journal. With
+   * `current`, or if there are none, it also reads the shared store, unless that does not answer within a second.
    */
   async restore({ current = false } = {}): Promise<ReadonlyMap<string, T>> {
     const { local, store, prefix } = this.#options;
     for (const { key, value } of await local.list(this.#copyPrefix))
       this.#others.set(key.slice(this.#copyPrefix.length), value as T);
+    for (const [name, value] of this.#journal.read()) {
+      this.#setNamed(name, value as T | undefined, 0);
+      this.#uncopied.add(name);
+    }
     if (this.#others.size > 0 && !current) return this.#others;
     const entries = store.list(prefix).catch((): Entry[] => []); // After a failure, `open` reads them later.
     const isLate = sleep(RESTORE_MS, [] as Entry[], { ref: false });
     for (const entry of await Promise.race([entries, isLate])) this.#set(entry);
-    for (const name of this.#others.keys()) this.#uncopied.add(name);
+    this.#noteChanged([...this.#others.keys()]);
     return this.#others;
   }
 
@@ -178,7 +189,7 @@ export class SharedRecords<T> {
     for (const key of new Set([...keys.filter((key) => nodeInKey(key) === node), ...wanted.keys()])) {
       if (isDeepStrictEqual(this.#others.get(key), wanted.get(key))) continue;
       this.#setNamed(key, wanted.get(key), 0);
-      this.#uncopied.add(key);
+      this.#noteChanged([key]);
       this.#options.onChange(this.#others, key);
     }
   }
@@ -200,20 +211,28 @@ export class SharedRecords<T> {
     const names = [...this.#uncopied];
     for (let at = 0; at < names.length; at += COPY_BATCH)
       await this.#copyAll(names.slice(at, at + COPY_BATCH));
+    this.#journal.compact();
   }
 
   async #copyAll(names: readonly string[]): Promise<void> {
-    const operations = names.map((name): Operation => {
-      const [key, value] = [this.#copyPrefix + name, this.#others.get(name)];
+    const changes = this.#withValues(names);
+    const operations = changes.map(([name, value]): Operation => {
+      const key = this.#copyPrefix + name;
       return value === undefined ? { delete: key } : { put: key, value };
     });
-    for (const name of names) this.#uncopied.delete(name);
-    try {
-      await this.#options.local.apply(operations);
-    } catch (error) {
-      for (const name of names) this.#uncopied.add(name);
-      throw error;
-    }
+    await this.#options.local.apply(operations);
+    // A record may have changed again during the write.
+    for (const [name, value] of changes) if (this.#others.get(name) === value) this.#uncopied.delete(name);
+  }
+
+  /** Notes that the local copy lacks changes of other hosts' records. Call it before they take effect. */
+  #noteChanged(names: readonly string[]): void {
+    for (const name of names) this.#uncopied.add(name);
+    this.#journal.append(this.#withValues(names));
+  }
+
+  #withValues(names: readonly string[]): RecordChange[] {
+    return names.map((name) => [name, this.#others.get(name)]);
   }
 
   /** Resolves when the watch has delivered all changes up to a revision that `publish` has returned, or on timeout. */
@@ -252,7 +271,7 @@ export class SharedRecords<T> {
     if (event.type === 'resync') this.#replace(event.entries);
     else if (event.type === 'put') this.#set(event.entry);
     else this.#setNamed(this.#nameInKey(event.key), undefined, event.revision);
-    if (changed !== undefined && !isOwn) this.#uncopied.add(changed);
+    if (changed !== undefined && !isOwn) this.#noteChanged([changed]);
     this.onUpdate.emit();
     this.#options.onChange(this.#others, changed);
     if (!isOwn && event.type !== 'delete') this.#options.onFollowed?.(this.#watchedRevision);
@@ -266,9 +285,8 @@ export class SharedRecords<T> {
     for (const key of before.keys()) if (usesListing(key)) this.#others.delete(key);
     this.#own.clear();
     for (const entry of entries) if (usesListing(this.#nameInKey(entry.key))) this.#set(entry);
-    for (const name of before.keys()) if (!this.#others.has(name)) this.#uncopied.add(name);
-    for (const [name, value] of this.#others)
-      if (!isSameJson(before.get(name), value)) this.#uncopied.add(name);
+    const names = [...new Set([...before.keys(), ...this.#others.keys()])];
+    this.#noteChanged(names.filter((name) => !isSameJson(before.get(name), this.#others.get(name))));
   }
 
   #set({ key, value, revision }: Entry): void {

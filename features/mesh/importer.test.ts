@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -73,6 +73,12 @@ async function openStore(context: TestContext): Promise<Store> {
     rmSync(folder, { recursive: true });
   });
   return store;
+}
+
+function journalFolder(context: TestContext): string {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-journals-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  return folder;
 }
 
 const FIRST = meshIdentity(US.index, 256);
@@ -204,7 +210,7 @@ test('after a restart, the local copy gives each container its former identity',
   await host.records.keepCopy(store);
   const next = new Host(new Map(host.remotes));
   next.names.add('db');
-  await next.records.restore(store);
+  await next.records.restore(store, journalFolder(context));
   assert.deepEqual(
     [next.remotes, next.imported, next.records.hosts],
     [host.remotes, host.imported, host.records.hosts],
@@ -212,10 +218,31 @@ test('after a restart, the local copy gives each container its former identity',
 
   const again = { ...US, secret: 'other' };
   const records = new PeerRecords(again);
-  await records.restore(store);
+  await records.restore(store, journalFolder(context));
   assert.equal(records.containers.size, 0);
   await deleteOtherCopies(store, [again]);
   assert.deepEqual(await store.list('cluster/mesh/'), []);
+});
+
+test('a process that is killed before it updates the copy leaves all records to the next one', async (context) => {
+  const [store, journals] = [await openStore(context), journalFolder(context)];
+  const restart = async (): Promise<PeerRecords> => {
+    const records = new PeerRecords(US);
+    await records.restore(store, journals);
+    return records;
+  };
+  const killed = await restart();
+  killed.apply([added(1), added(2)]);
+  await killed.keepCopy(store);
+  killed.apply([removed(1), added(2, { name: 'db' }), added(3)]);
+  const next = await restart();
+  assert.deepEqual(next.containers, killed.containers);
+  await next.keepCopy(store);
+  assert.deepEqual([readdirSync(journals), (await restart()).containers], [[], killed.containers]);
+
+  next.apply([added(4)]);
+  next.removeJournal();
+  assert.deepEqual(readdirSync(journals), []);
 });
 
 test('the copy of hundreds of records takes several writes, and a failed one is repeated', async (context) => {

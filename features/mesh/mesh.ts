@@ -244,7 +244,7 @@ export class Mesh {
       },
     });
     this.#peers.set(settings.name, peer);
-    await peer.records.restore(this.#options.store);
+    await peer.records.restore(this.#options.store, this.#options.cluster.journals);
   }
 
   #keepLinks(): undefined {
@@ -416,6 +416,7 @@ export class Peer {
   /** Ends the links, and removes its containers from the datapath. */
   remove(): Promise<void> {
     this.feed.close();
+    this.records.removeJournal();
     return this.importer.close();
   }
 

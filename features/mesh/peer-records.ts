@@ -2,10 +2,11 @@
  * Holds the records that one other cluster of the mesh has sent, after checking them. A record describes one of its
  * hosts ("host/NAME") or an address of a container ("container/ADDRESS"). feed.ts delivers them, and importer.ts writes
  * the containers to the datapath. The local store has a copy, so that an agent knows these containers even if it starts
- * while that cluster does not answer.
+ * while that cluster does not answer. A change is in a journal (cluster/record-journal.ts) until the copy has it.
  */
+import { basename, join } from 'node:path';
 import { type Cidr, Listeners, parseCidr } from '../../base/core/index.ts';
-import { type MeshPeer, meshRanges } from '../../cluster/index.ts';
+import { type MeshPeer, meshRanges, type RecordChange, RecordJournal } from '../../cluster/index.ts';
 import type { Operation, Store } from '../../base/kvstore/index.ts';
 import { put } from './catalog.ts';
 import { secretFingerprint } from './joining.ts';
@@ -80,6 +81,8 @@ export class PeerRecords {
   /** The keys that the local copy has. `#uncopied` has the keys in which it is out of date. */
   readonly #copied = new Set<string>();
   readonly #uncopied = new Set<string>();
+  /** The journal of the copy. It is set by `restore`. */
+  #journal: RecordJournal | undefined;
   /** The reason why each record was refused, by key. */
   readonly #refused = new Map<string, string>();
   /** The limits because of which records were refused. */
@@ -136,6 +139,7 @@ export class PeerRecords {
   /** Checks and applies changes. Ignores unknown kinds of records, which a later version may send. */
   apply(changes: readonly Change[]): void {
     const [hosts, addresses]: [string[], string[]] = [[], []];
+    const changed: string[] = [];
     for (const [key, value] of changes) {
       if (this.#refused.size > 0) this.#refused.delete(toShortLine(key));
       const name = key.slice(key.indexOf('/') + 1);
@@ -144,18 +148,33 @@ export class PeerRecords {
         addresses.push(name);
       else continue;
       this.#noteChanged(key);
+      changed.push(key);
     }
+    this.#journal?.append(this.#withValues(changed));
     if (hosts.length + addresses.length > 0) this.onChange.emit(hosts, addresses);
   }
 
-  /** Loads the local copy. Records that no longer pass the checks are deleted from it by the next `keepCopy`. */
-  async restore(local: Store): Promise<void> {
+  /**
+   * Loads the local copy, and its journal from the folder `journals`. Records that no longer pass the checks are
+   * deleted from the copy by the next `keepCopy`.
+   */
+  async restore(local: Store, journals: string): Promise<void> {
     const entries = await local.list(this.#copy);
-    const changes = entries.map(({ key, value }): Change => [key.slice(this.#copy.length), value]);
-    for (const [key] of changes) this.#copied.add(key);
-    this.apply(changes);
+    const copied = entries.map(({ key, value }): RecordChange => [key.slice(this.#copy.length), value]);
+    for (const [key] of copied) this.#copied.add(key);
+    const path = join(journals, `mesh-${basename(this.#copy)}.jsonl`);
+    const journal = new RecordJournal(path, () => this.#withValues([...this.#uncopied]));
+    const later = journal.read();
+    this.apply([...new Map([...copied, ...later])]);
+    this.#journal = journal;
     this.#uncopied.clear();
-    for (const [key] of changes) if (this.#get(key) === undefined) this.#uncopied.add(key);
+    for (const [key] of copied) if (this.#get(key) === undefined) this.#uncopied.add(key);
+    for (const [key] of later) this.#noteChanged(key);
+  }
+
+  /** Deletes the journal. Call it after the cluster was disconnected. */
+  removeJournal(): void {
+    this.#journal?.remove();
   }
 
   /**
@@ -166,26 +185,26 @@ export class PeerRecords {
     const keys = [...this.#uncopied];
     for (let at = 0; at < keys.length; at += COPY_BATCH)
       await this.#copyAll(local, keys.slice(at, at + COPY_BATCH));
+    this.#journal?.compact();
   }
 
   async #copyAll(local: Store, keys: readonly string[]): Promise<void> {
-    const changes = keys.map((key) => ({ key, value: this.#get(key) }));
-    for (const key of keys) this.#uncopied.delete(key);
-    try {
-      await local.apply(
-        changes.map(({ key, value }): Operation =>
-          value === undefined ? { delete: this.#copy + key } : { put: this.#copy + key, value },
-        ),
-      );
-    } catch (error) {
-      for (const { key } of changes) this.#noteChanged(key);
-      throw error;
-    }
-    for (const { key, value } of changes) {
+    const changes = this.#withValues(keys);
+    await local.apply(
+      changes.map(([key, value]): Operation =>
+        value === undefined ? { delete: this.#copy + key } : { put: this.#copy + key, value },
+      ),
+    );
+    for (const [key, value] of changes) {
       if (value === undefined) this.#copied.delete(key);
       else this.#copied.add(key);
-      if (this.#get(key) !== value) this.#noteChanged(key);
+      if (this.#get(key) === value) this.#uncopied.delete(key);
+      else this.#noteChanged(key);
     }
+  }
+
+  #withValues(keys: readonly string[]): RecordChange[] {
+    return keys.map((key) => [key, this.#get(key)]);
   }
 
   /** Whether `keepCopy` has nothing to write. */

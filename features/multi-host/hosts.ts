@@ -13,6 +13,7 @@ import type { HostHealth } from './health/host-health.ts';
 export interface ClusterHostsOptions {
   shared: Store;
   local: Store;
+  journals: string;
   node: string;
   datapath: Pick<Datapath, 'ownAddresses'> & {
     uplinks: Pick<Datapath['uplinks'], 'onRefresh'>;
@@ -55,9 +56,9 @@ export class ClusterHosts {
   constructor(options: ClusterHostsOptions) {
     this.#options = options;
     this.health = options.health;
-    const { shared: store, local, node } = options;
+    const { shared: store, local, journals, node } = options;
     const onChange = (others: ReadonlyMap<string, HostFacts>): void => this.#set(others);
-    this.#records = new SharedRecords({ store, local, prefix: PREFIX, node, onChange });
+    this.#records = new SharedRecords({ store, local, journals, prefix: PREFIX, node, onChange });
   }
 
   /** Returns the round trip of the last probe that a host has answered, in ms, or 0 if there is none. */

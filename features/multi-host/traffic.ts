@@ -53,7 +53,8 @@ export function openTraffic(
     // `boot` is a number that changes when a host reboots, which ends the containers that it has published before.
     isLost: (node, boot) => health.isLost(node, boot) || health.isStopped(node),
   });
-  const common = { shared: cluster.store, local: store, node: cluster.node, datapath, address, health };
+  const { journals, node } = cluster;
+  const common = { shared: cluster.store, local: store, journals, node, datapath, address, health };
   const hosts = new ClusterHosts({ ...common, routing });
   const containers = new ClusterContainers({
     ...common,
@@ -71,14 +72,11 @@ export function openTraffic(
   networks.onChange.add(() => containers.connect());
   const restore = async (): Promise<void> => {
     await datapath.overlay.open();
-    // Other hosts' containers are normally restored from a copy on this host's disk, which may lack the last seconds.
-    // While maps of another layout are being replaced, as after an upgrade, the new maps have only the containers that
-    // are restored here. So `current` then reads etcd too.
+    // Other hosts' containers are restored from a copy on this host's disk. Release 0.4.0 and earlier ones have no
+    // journal, so their copy may lack the last seconds. An upgrade that replaces the maps therefore reads etcd too.
     await Promise.all([hosts.restore(), containers.restore({ current: datapath.object.isMigrating })]);
   };
   const serve = (): void => {
-    // This removes the remote containers that an earlier process has left in the maps, and `restore` has not added.
-    datapath.overlay.sweep();
     hosts.open();
     containers.open();
   };

@@ -232,7 +232,7 @@ export class Datapath {
    */
   async commit(): Promise<void> {
     this.hostRouting.start();
-    this.enforcement.commit();
+    this.overlay.commit(() => this.enforcement.commit());
     if (this.object.isMigrating) this.#options.log.info('migrating maps of another layout');
     await this.object.migrateMaps();
     await this.hostRouting.takeOver();

@@ -16,7 +16,7 @@ import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { finish, sendCommand } from './probe.ts';
 import type { Tally } from './probe.ts';
-import { sleep, until } from './run.ts';
+import { run, sleep, until } from './run.ts';
 
 const ROUNDS = sized(2, 2, 100);
 const KILLS = sized(1, 1, 50);
@@ -97,6 +97,10 @@ async function leader(): Promise<LabHost> {
   return hosts[Number(new URL(url).hostname.split('.').at(-1)) - 1]!;
 }
 
+function signalEtcd(host: LabHost, name: string): Promise<string> {
+  return host.run(['sh', '-c', `kill -${name} $(cat /var/lib/weir/cluster/etcd.pid)`]);
+}
+
 /** Starts a container with a new label set, removes an earlier one, and sends from a new one that policy denies. */
 async function restartContainers(host: LabHost, round: number): Promise<void> {
   const network = NETWORK;
@@ -171,17 +175,15 @@ churn.test(
 churn.test(
   `the store stopped for ${OUTAGE_MS / 1000} s: containers start and stop, and are known afterwards`,
   async () => {
-    const signal = (host: LabHost, name: string): Promise<string> =>
-      host.run(['sh', '-c', `kill -${name} $(cat /var/lib/weir/cluster/etcd.pid)`]);
     const end = Date.now() + OUTAGE_MS;
-    for (const host of hosts.slice(1)) await signal(host, 'STOP');
+    for (const host of hosts.slice(1)) await signalEtcd(host, 'STOP');
     try {
       for (let round = 1; round === 1 || Date.now() < end; round++) {
         await Promise.all(hosts.map((host) => restartContainers(host, 1000 + round)));
         await sleep(OUTAGE_MS / 100);
       }
     } finally {
-      for (const host of hosts.slice(1)) await signal(host, 'CONT');
+      for (const host of hosts.slice(1)) await signalEtcd(host, 'CONT');
     }
     await agreed(Date.now());
   },
@@ -217,6 +219,37 @@ churn.test(`every agent killed ${KILLS} times: no connection between hosts is lo
   for (const check of checks) await check();
   await agreed(Date.now());
 });
+
+churn.test(
+  'an agent that starts without etcd keeps a container of another host that its disk lacks, with its rules',
+  async () => {
+    const [first, second] = hosts as [LabHost, LabHost];
+    const url = `http://${targets[0]}`;
+    await allow('red');
+    await agreed(Date.now());
+    // The store's journal cannot grow any more, so it never gets the new containers.
+    const size = await first.run(['stat', '-c', '%s', '/var/lib/weir/store.json.journal']);
+    await run(['prlimit', `--pid=${first.agentPid}`, `--fsize=${size.trim()}`]);
+    for (const color of COLORS) {
+      const labels = [`color=${color}`, 'age=new'];
+      await start(second, `new-${color}`, { network: NETWORK, labels, command: ['sleep', '1d'] });
+    }
+    await until(
+      'the new container connects',
+      async () => (await reachable(second, 'new-red', [url])).size > 0,
+    );
+    for (const host of hosts) await signalEtcd(host, 'STOP');
+    try {
+      await first.killAgent();
+      await cluster.startAgent(0, []);
+      assert.deepEqual([...(await reachable(second, 'new-red', [url]))], [url]);
+      assert.deepEqual([...(await reachable(second, 'new-blue', [url]))], []);
+    } finally {
+      for (const host of hosts) await signalEtcd(host, 'CONT');
+    }
+    await agreed(Date.now());
+  },
+);
 
 churn.test('a host leaves and joins again while containers of the others are connected', async () => {
   const [first, second, third] = hosts as [LabHost, LabHost, LabHost];

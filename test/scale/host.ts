@@ -97,7 +97,7 @@ export class SimulatedHost {
     const { containers } = await lifecycle.open(multiHostSubsystem, common);
     await lifecycle.open(clusterSyncSubsystem, common);
     await lifecycle.restore();
-    datapath.enforcement.commit();
+    datapath.overlay.commit(() => datapath.enforcement.commit());
     await lifecycle.serve();
     return new SimulatedHost({ identities, networks, ipam, policy }, specs, containers!.publishing(datapath));
   }
@@ -171,6 +171,7 @@ function environmentOf({ name, address, etcd, folder }: HostOptions): Environmen
   const flags = {
     ...{ kvstore: 'etcd', etcd, 'node-name': name, 'node-address': address },
     'state-dir': join(folder, name),
+    'run-dir': join(folder, `${name}-run`),
   };
   const argv = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
   const readFile = (): never => {

@@ -34,7 +34,7 @@ async function openHost(context: TestContext) {
   const endpoint = { networkId: NETWORK.id, owner: { identity: 301 } };
   const containers = new ClusterContainers(
     sketchOf<ClusterContainersOptions>({
-      ...{ shared: store, local: store, node: 'one', log: silentLog },
+      ...{ shared: store, local: store, journals: folder, node: 'one', log: silentLog },
       ...{ address: () => '192.0.2.9', isLocal: () => false, onLabels: () => {}, hasPolicy: () => true },
       datapath: {
         endpoints: { list: () => [endpoint], get: () => endpoint },

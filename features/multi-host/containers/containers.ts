@@ -70,11 +70,12 @@ export class ClusterContainers {
 
   constructor(options: ClusterContainersOptions) {
     this.#options = options;
-    const { shared: store, local, node, cluster, health, log } = options;
+    const { shared: store, local, journals, node, cluster, health, log } = options;
     const { confirmations } = cluster;
     this.#records = new SharedRecords({
       store,
       local,
+      journals,
       prefix: PREFIX,
       node,
       onChange: (others, changed) => {

@@ -16,6 +16,8 @@ export interface ClusterContainersOptions {
   shared: Store;
   /** This host's own store. */
   local: Store;
+  /** The folder for the journal of the copy in `local`. */
+  journals: string;
   /** Name of this host. */
   node: string;
   datapath: Pick<Datapath, 'endpoints' | 'overlay'>;

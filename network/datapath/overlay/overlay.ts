@@ -49,6 +49,8 @@ export class Overlay {
   /** Identities with their labels and the number of their containers. */
   readonly #identities = new Map<number, { labels: readonly string[]; count: number }>();
   #isOpen = false;
+  /** Until `commit`, the policy of the earlier process is in force. */
+  #isRestoring = true;
   /** Whether something else had the device's port at the last `open`. */
   #isPortTaken = false;
 
@@ -137,7 +139,7 @@ export class Overlay {
   }
 
   /**
-   * Adds or replaces the container that has an address. In force when this returns. Throws UserError POLICY_TOO_LARGE
+   * Adds or replaces the container that has an address. In force when this returns, or with `commit`. Throws UserError POLICY_TOO_LARGE
    * if the policy map has no space for its identity, and an error if containers with other labels have that identity.
    */
   add(address: string, remote: Remote): void {
@@ -148,7 +150,10 @@ export class Overlay {
       throw new Error(`containers with other labels have identity ${remote.identity}`);
     const before = this.#remotes.get(address);
     this.#options.enforcement.addPeer(remote.identity, remote.labels, () => this.#removeAll(remote.identity));
-    this.#options.ipcache.addRemote(address, remote);
+    const { ipcache } = this.#options;
+    // The earlier policy may have no entries for another identity, so that its deny rules would miss the container.
+    if (this.#isRestoring && ipcache.identityOf(address) !== remote.identity) ipcache.remove(address);
+    else ipcache.addRemote(address, remote);
     this.#remotes.set(address, remote);
     this.onChange.emit();
     const { labels, identity } = remote;
@@ -166,9 +171,17 @@ export class Overlay {
     if (remote !== undefined) this.#releaseIdentity(remote.identity);
   }
 
-  /** Removes the containers that an earlier process knew and that were not added since. */
-  sweep(): void {
-    for (const address of this.#options.ipcache.remote) if (!this.#remotes.has(address)) this.remove(address);
+  /**
+   * Ends restoring. `enforce` must put the restored policy into force. An address may only have an identity that the
+   * policy in force knows. So the containers that only an earlier process knew are removed before it, and those that
+   * only this process knows are written after it. Throws MapFullError.
+   */
+  commit(enforce: () => void): void {
+    const { ipcache } = this.#options;
+    for (const address of ipcache.remote) if (!this.#remotes.has(address)) this.remove(address);
+    enforce();
+    this.#isRestoring = false;
+    for (const [address, remote] of this.#remotes) ipcache.addRemote(address, remote);
   }
 
   /** Returns the containers of other hosts, by address. */
