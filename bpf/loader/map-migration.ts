@@ -23,6 +23,9 @@ import { amendConnection, selectAffinity } from './former-connections.ts';
 /**
  * The maps that the constructor copies, before the agent restores its own state. The new agent needs their entries
  * until it has done so. docs/reference/maps.md describes each map.
+ *
+ * The agent could rebuild weir_ipcache, but only this map has the identity numbers of address ranges and DNS names.
+ * weir_request and weir_ct contain these numbers. With other ones, connections would get the L7 rules of other servers.
  */
 const STATE = [
   'weir_config',
@@ -38,6 +41,7 @@ const STATE = [
   'weir_name',
   'weir_health',
   'weir_metrics',
+  'weir_ipcache',
   'weir_request',
   'weir_released',
   'weir_former',
@@ -69,6 +73,12 @@ const FLOWS: readonly Copy[] = [
 export interface Hook {
   /** Replaces the old program by the new one. */
   swap(): void;
+  /**
+   * Only for the hook of the L7 proxy's packets, which is swapped before all others. Its new program opens no
+   * connection during the migration (CONFIG_MIGRATING), so both sets of maps have all connections of the proxy. A
+   * program that lacks one would deliver the server's reply to the client.
+   */
+  isFirst?: boolean;
   /**
    * Only for the hooks where replies from outside arrive: the ingress of uplinks, of the tunnel and of loopback.
    * Attaches the new program as a second one, behind the old. The old program passes on a packet whose connection is
@@ -132,7 +142,8 @@ export class MapMigration {
 
   /**
    * `map` returns a new map by name. `isResumed` means that an earlier process has filled the new maps, and some programs
-   * use them. Otherwise this fills the maps that the agent reads when it starts.
+   * use them. Otherwise this fills the maps that the agent reads when it starts, and throws MapFullError if one of them
+   * is too small.
    */
   constructor(folders: PinFolders, map: (name: string) => BpfMap, isResumed: boolean) {
     this.#folders = folders;
@@ -143,7 +154,12 @@ export class MapMigration {
       if (old !== undefined) this.#old.set(name, old);
     }
     const state = STATE.map((from) => ({ from }));
-    if (!isResumed) copy(this.#conversions(state), { onlyNew: false });
+    try {
+      if (!isResumed) copy(this.#conversions(state), { onlyNew: false });
+    } catch (error) {
+      this.close();
+      throw error;
+    }
   }
 
   /**
@@ -167,7 +183,8 @@ export class MapMigration {
    * old maps, and a new program only in the new maps. This order lets replies find their connection in either:
    * 1. Copy all flows. This is the slow copy, and only the old programs run.
    * 2. Where replies arrive from outside, attach the new program behind the old one (`Hook.attachBeside`).
-   * 3. Copy what has changed since step 1. Then swap the other hooks, such as those of containers.
+   * 3. Copy what has changed since step 1. Swap the proxy's hook (`Hook.isFirst`), and copy again. Then swap the other
+   *    hooks, such as those of containers.
    * 4. Copy what the old programs have recorded during step 3, without overwriting newer entries (`onlyNew`).
    * 5. Swap the hooks of step 2, which removes their old programs. Then delete the old maps.
    *
@@ -187,7 +204,11 @@ export class MapMigration {
     // await. Also, each copy skips the entries that are unchanged since the last one, with or without `onlyNew`.
     copy(flows, { onlyNew });
     const hooks = [...this.#hooks.values()];
-    hooks.filter(({ attachBeside }) => !attachBeside).forEach(swap);
+    for (const hook of hooks.filter(({ isFirst }) => isFirst)) {
+      swap(hook);
+      copy(flows, { onlyNew: true });
+    }
+    hooks.filter(({ attachBeside, isFirst }) => !attachBeside && !isFirst).forEach(swap);
     // Step 4. After step 5, no program reads the old maps.
     copy(flows, { onlyNew: true });
     hooks.filter((hook) => attached.has(hook)).forEach(swap);

@@ -125,8 +125,13 @@ export class DatapathObject {
     this.#mapPins = folders.maps;
     const opened = open(folders, options);
     this.#object = opened.object;
-    if (opened.isMigration)
-      this.#migration = new MapMigration(folders, (name) => this.#object.map(name), opened.isResumed);
+    try {
+      if (opened.isMigration)
+        this.#migration = new MapMigration(folders, (name) => this.#object.map(name), opened.isResumed);
+    } catch (error) {
+      this.#object.close();
+      throw error;
+    }
     this.maps = openMaps(this.#object);
     this.maps.ctSize.set(0, this.maps.ct.map.maxEntries);
   }
@@ -210,14 +215,17 @@ export class DatapathObject {
     return former !== undefined;
   }
 
-  /** Attaches a program to a device as a tc filter. Replaces the filter of an earlier process. */
-  attachFilter(program: number, ifindex: number, direction: Direction): void {
+  /**
+   * Attaches a program to a device as a tc filter. Replaces the filter of an earlier process. `Hook` explains
+   * `isFirst`.
+   */
+  attachFilter(program: number, ifindex: number, direction: Direction, { isFirst = false } = {}): void {
     const swap = (): void => attachClsact(program, ifindex, direction);
     if (this.#migration === undefined || !hasClsact(ifindex, direction)) {
       swap();
       return;
     }
-    const hook: Hook = { swap };
+    const hook: Hook = { swap, isFirst };
     if (UPLINK_PROGRAMS.some((name) => program === this.program(name)))
       hook.attachBeside = async () => {
         attachClsact(program, ifindex, direction, 'second');
