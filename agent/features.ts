@@ -12,6 +12,7 @@ import {
   defineSubsystem,
   type Feature,
   listening,
+  routerSubsystem,
   collectStatus,
   type SubsystemDefinition,
 } from '../base/feature/index.ts';
@@ -32,6 +33,7 @@ import { l7Feature } from '../features/l7/feature.ts';
 import { meshFeature } from '../features/mesh/feature.ts';
 import { notifyFeature } from '../features/notify/feature.ts';
 import { namesFeature } from '../features/names/feature.ts';
+import { pageFeature } from '../features/page/feature.ts';
 import { psFeature } from '../features/ps/feature.ts';
 import { protectFeature } from '../features/protect/feature.ts';
 import { sandboxFeature } from '../features/sandbox/feature.ts';
@@ -72,6 +74,7 @@ export const FEATURES: readonly Feature<AgentConfig>[] = [
   suggestFeature,
   sandboxFeature,
   protectFeature,
+  pageFeature,
 ];
 
 /** The interval at which `driftSubsystem` runs the comparisons. */
@@ -93,12 +96,14 @@ const apiSubsystem = defineSubsystem({
   needs: [
     auditLogSubsystem,
     dockerSettings,
+    routerSubsystem,
     ...featureSubsystems.filter((each) => !withNeeds([each]).has(readySubsystem)),
   ],
   precedes: [readySubsystem],
   open: (inputs) => {
     const { config, all, drift, supervisor, auditLog } = inputs;
     const options = { log: inputs.log.child('api'), auditLog };
+    inputs.router.set((routes) => lateRouter(routes, options));
     const main = listening(() =>
       listenOnSocket(lateRouter({ ...all.routes, ...all.sharedRoutes }, options), apiSocket(config)),
     );

@@ -237,6 +237,12 @@ paths:
             schema: { type: integer, minimum: 0, maximum: 4294967295 },
           }
         - { name: dryRun, in: query, description: Only return the difference, schema: { type: boolean } }
+        - {
+            name: undo,
+            in: query,
+            description: Refuse unless the revision is directly before the one in force,
+            schema: { type: boolean },
+          }
         - { $ref: '#/components/parameters/Force' }
         - { $ref: '#/components/parameters/RollbackSeconds' }
       responses:
@@ -848,6 +854,97 @@ paths:
               application/json:
                 { schema: { type: array, items: { $ref: '#/components/schemas/NotifyTest' } } },
             }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/page/passwords/{id}:
+    put:
+      operationId: setPagePassword
+      summary: Set the web page's password for a role, and end the logins of that role
+      parameters:
+        - { name: id, in: path, required: true, schema: { type: string, enum: [admin, viewer] } }
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/PagePassword' } } }
+      responses:
+        '200':
+          description: The result
+          content: { application/json: { schema: { $ref: '#/components/schemas/PagePasswordChange' } } }
+        default: { $ref: '#/components/responses/Error' }
+      x-checks: { isSecret: true }
+    delete:
+      operationId: removePagePassword
+      summary: Remove the web page's password for a role, and end the logins of that role
+      parameters:
+        - { name: id, in: path, required: true, schema: { type: string, enum: [admin, viewer] } }
+      responses:
+        '200':
+          description: The result
+          content: { application/json: { schema: { $ref: '#/components/schemas/PagePasswordChange' } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/page/logins:
+    get:
+      operationId: listPageLogins
+      summary: List the logins of the web page
+      responses:
+        '200':
+          description: Logins, the oldest first
+          content:
+            {
+              application/json:
+                { schema: { type: array, items: { $ref: '#/components/schemas/PageLogin' } } },
+            }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/page/logins/{id}:
+    delete:
+      operationId: endPageLogins
+      summary: End a login of the web page, or all
+      parameters:
+        - {
+            name: id,
+            in: path,
+            required: true,
+            description: The ID of a login or the word all,
+            schema: { type: string },
+          }
+      responses:
+        '200':
+          description: The logins that have ended
+          content:
+            {
+              application/json:
+                { schema: { type: array, items: { $ref: '#/components/schemas/PageLogin' } } },
+            }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/page/session:
+    get:
+      operationId: getPageSession
+      summary: Show the login of the request's token
+      description: Only on the socket of the page's server.
+      responses:
+        '200':
+          description: The login
+          content: { application/json: { schema: { $ref: '#/components/schemas/PageLogin' } } }
+        default: { $ref: '#/components/responses/Error' }
+    post:
+      operationId: openPageSession
+      summary: Log in to the web page
+      description: Only on the socket of the page's server.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/PagePassword' } } }
+      responses:
+        '200':
+          description: The login and its token
+          content: { application/json: { schema: { $ref: '#/components/schemas/PageSession' } } }
+        default: { $ref: '#/components/responses/Error' }
+      x-checks: { isSecret: true }
+    delete:
+      operationId: closePageSession
+      summary: End the login of the request's token
+      description: Only on the socket of the page's server.
+      responses:
+        '200':
+          description: The login that has ended
+          content: { application/json: { schema: { $ref: '#/components/schemas/PageLogin' } } }
         default: { $ref: '#/components/responses/Error' }
   /v1/secrets:
     get:
@@ -3662,6 +3759,40 @@ components:
             items: { type: string },
             description: What is wrong with the host or its file of webhooks,
           }
+    PageRole:
+      type: string
+      description: An admin can read and change, and a viewer can only read
+      enum: [admin, viewer]
+    PagePassword:
+      type: object
+      additionalProperties: false
+      required: [password]
+      properties:
+        password: { type: string, maxLength: 1024 }
+    PagePasswordChange:
+      type: object
+      additionalProperties: false
+      required: [endedLogins, page]
+      properties:
+        endedLogins: { type: integer }
+        page: { type: string, description: Where the page is served or else why it is not }
+    PageLogin:
+      type: object
+      additionalProperties: false
+      required: [id, role, client, created, expires]
+      properties:
+        id: { type: string }
+        role: { $ref: '#/components/schemas/PageRole' }
+        client: { type: string, description: The address from which the password was given }
+        created: { type: string, description: RFC 3339 }
+        expires: { type: string, description: RFC 3339 }
+    PageSession:
+      type: object
+      additionalProperties: false
+      required: [login, token]
+      properties:
+        login: { $ref: '#/components/schemas/PageLogin' }
+        token: { type: string }
     SecretSpec:
       type: object
       additionalProperties: false

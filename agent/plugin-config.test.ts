@@ -15,9 +15,9 @@ const { env, interface: socket } = JSON.parse(
   readFileSync(new URL('../../plugin-config/config.json', import.meta.url), 'utf8'),
 ) as { env: Variable[]; interface: { socket: string } };
 
-test('the managed plugin has a variable for every setting except its socket, and bridges, which it refuses', () => {
+test('the managed plugin has a variable for every setting except its socket, and bridges and the page, which it refuses', () => {
   const names = Object.keys(SETTINGS).map((name) => settingVariable(settingFlag(name)));
-  const wanted = names.filter((name) => !['WEIR_PLUGIN_SOCKET', 'WEIR_BRIDGES'].includes(name));
+  const wanted = names.filter((name) => !/^WEIR_(PLUGIN_SOCKET|BRIDGES|PAGE_\w+)$/.test(name));
   assert.deepEqual(env.map(({ name }) => name).toSorted(), wanted.toSorted());
 });
 

@@ -23,6 +23,7 @@ export const EXAMPLES: readonly Example[] = [
   ['weir observe --since 5m --verdict DROPPED', 'show what was dropped in the last five minutes, and why'],
   ['weir observe --follow --project shop', 'follow the traffic of the Compose project shop'],
   ['weir ui --port 8000', 'serve the map on 127.0.0.1:8000, and print the address to open'],
+  ['weir ui password', 'set the password of the page that the setting page-listen serves'],
   ['weir policy trace -s web -d db --dport 5432/tcp', 'explain whether web may connect to port 5432 of db'],
   [
     'weir policy suggest --project shop',

@@ -26,6 +26,7 @@ import { addKubernetes } from '../features/kubernetes/cli.ts';
 import { addMesh } from '../features/mesh/cli.ts';
 import { addNotify } from '../features/notify/cli.ts';
 import { addFqdn } from '../features/names/cli.ts';
+import { addUi } from '../features/page/cli.ts';
 import { addPs } from '../features/ps/cli.ts';
 import { addAllow, addReport, addRun } from '../features/sandbox/cli.ts';
 import { addProtect, addReview } from '../features/protect/cli.ts';
@@ -47,7 +48,6 @@ import { addMetrics, addMonitor, addObserve, addTop } from '../observe/cli.ts';
 import { addBugtool } from './commands/bugtool.ts';
 import { addCompletion } from './commands/completion.ts';
 import { addStatus } from './commands/status.ts';
-import { addUi } from './commands/ui.ts';
 import { addVersion } from './commands/version.ts';
 import { addExamples, addOverviewExamples } from './examples.ts';
 

@@ -123,6 +123,9 @@ const SandboxSpec = c.object({
   proxies: c.orNull(c.object({
 }, [], c.text())),
 }, []);
+const PagePassword = c.object({
+  password: c.text(1, 1024),
+}, ['password']);
 const SecretSpec = c.object({
   value: c.text(0, 1048576),
   names: c.orNull(c.list(c.text())),
@@ -331,6 +334,7 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
     query: {
       revision: c.single(c.decimal(0, 4294967295), 'required'),
       dryRun: c.single(c.flag),
+      undo: c.single(c.flag),
       force: c.single(c.flag),
       rollbackSeconds: c.single(c.decimal(1, 86400)),
     },
@@ -470,6 +474,14 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
     query: {
       local: c.single(c.flag),
     },
+  },
+  setPagePassword: {
+    body: PagePassword,
+    isSecret: true,
+  },
+  openPageSession: {
+    body: PagePassword,
+    isSecret: true,
   },
   setSecret: {
     body: SecretSpec,

@@ -141,14 +141,14 @@ function lookupIn(flags: Map<string, string>, sources: ConfigSources): Lookup {
 
 /**
  * @error NOT_SUPPORTED_YET The agent does not start because `ui-listen` is set, and it does not support that setting.
- * Remove it. To see the web page with the map of the traffic, run `weir ui`.
+ * Remove it. To see the web page with the map of the traffic, run `weir ui`, or set [`page-listen`](../guides/page.md).
  */
 function rejectUnsupported(lookup: Lookup): void {
   for (const flag of UNSUPPORTED) {
     const found = lookup(flag);
     if (found === undefined || found.text === '') continue;
-    const hint = 'remove the setting, and run weir ui';
-    throw new UserError('NOT_SUPPORTED_YET', `${found.place}: the agent serves no web page`, { hint });
+    const hint = 'remove the setting, and run weir ui or set page-listen';
+    throw new UserError('NOT_SUPPORTED_YET', `${found.place}: this setting is not supported`, { hint });
   }
 }
 

@@ -14,6 +14,7 @@ import { floatingSettings } from '../../features/floating/settings.ts';
 import { proxySettings } from '../../features/l7/settings.ts';
 import { meshAddressSettings } from '../../features/mesh/settings.ts';
 import { notifySettings } from '../../features/notify/settings.ts';
+import { pageSettings } from '../../features/page/settings.ts';
 import { authoritySettings } from '../../features/secrets/settings.ts';
 import { networkSettings } from '../../network/settings.ts';
 import { observeSettings } from '../../observe/settings.ts';
@@ -30,6 +31,7 @@ export const ALL_SETTINGS = [
   blockSettings,
   floatingSettings,
   notifySettings,
+  pageSettings,
   observeSettings,
 ] as const;
 
@@ -42,7 +44,7 @@ export const TOPICS = Object.fromEntries(ALL_SETTINGS.flatMap(({ topics }) => Ob
 /** All settings by their name in `AgentConfig`. `settingFlag` converts a name to its flag. */
 export const SETTINGS: SettingTable = Object.fromEntries(Object.values(TOPICS).flatMap(Object.entries));
 
-/** Keys that are refused, because `weir ui` serves the web page. */
+/** Keys that are refused, because `weir ui` and `page-listen` serve the web page. */
 export const UNSUPPORTED = ['ui-listen'];
 
 /**

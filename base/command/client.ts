@@ -75,8 +75,11 @@ function pathWithQuery(path: string, query: object = {}): string {
 
 export class Client {
   readonly #socketPath: string;
+  readonly #headers: Record<string, string>;
 
-  constructor(host: string) {
+  /** `headers` are sent with each request. */
+  constructor(host: string, headers: Record<string, string> = {}) {
+    this.#headers = headers;
     this.#socketPath = accessibleSocket(chooseSocket(host));
   }
 
@@ -134,6 +137,7 @@ export class Client {
     const options: RequestOptions = {
       socketPath: this.#socketPath,
       agent: false,
+      headers: this.#headers,
       method: method.toUpperCase(),
       path: pathWithQuery(
         path.replace('{id}', () => encodeURIComponent(id)),

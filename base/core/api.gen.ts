@@ -16,6 +16,8 @@ export type DirectionVerdict = 'allowed' | 'denied' | 'audited' | 'none';
 export type ServiceProtocol = 'TCP' | 'UDP' | 'SCTP' | 'ANY';
 /** Hosts of this cluster that did not answer */
 export type UncheckedHosts = string[];
+/** An admin can read and change, and a viewer can only read */
+export type PageRole = 'admin' | 'viewer';
 export type MonitorRecord = Flow | Lost;
 export type FlowRecord = Flow | Lost | HostEvent;
 
@@ -1603,6 +1605,28 @@ export interface NotifyTest {
   /** What is wrong with the host or its file of webhooks */
   problems: string[];
 }
+export interface PagePassword {
+  password: string;
+}
+export interface PagePasswordChange {
+  endedLogins: number;
+  /** Where the page is served or else why it is not */
+  page: string;
+}
+export interface PageLogin {
+  id: string;
+  role: PageRole;
+  /** The address from which the password was given */
+  client: string;
+  /** RFC 3339 */
+  created: string;
+  /** RFC 3339 */
+  expires: string;
+}
+export interface PageSession {
+  login: PageLogin;
+  token: string;
+}
 /** A value, optionally with names and header; or certificate and key, authority, or all three */
 export interface SecretSpec {
   /** One line of ASCII. Spaces around it are removed. */
@@ -2095,7 +2119,7 @@ export interface Operations {
   };
   revertPolicy: {
     id: undefined;
-    query: { revision: number; dryRun?: boolean; force?: boolean; rollbackSeconds?: number };
+    query: { revision: number; dryRun?: boolean; undo?: boolean; force?: boolean; rollbackSeconds?: number };
     body: undefined;
     result: PolicyRevert;
   };
@@ -2447,6 +2471,48 @@ export interface Operations {
     query: { local?: boolean };
     body: undefined;
     result: NotifyTest[];
+  };
+  setPagePassword: {
+    id: 'admin' | 'viewer';
+    query: Record<string, never>;
+    body: PagePassword;
+    result: PagePasswordChange;
+  };
+  removePagePassword: {
+    id: 'admin' | 'viewer';
+    query: Record<string, never>;
+    body: undefined;
+    result: PagePasswordChange;
+  };
+  listPageLogins: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: PageLogin[];
+  };
+  endPageLogins: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: PageLogin[];
+  };
+  getPageSession: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: PageLogin;
+  };
+  openPageSession: {
+    id: undefined;
+    query: Record<string, never>;
+    body: PagePassword;
+    result: PageSession;
+  };
+  closePageSession: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: PageLogin;
   };
   listSecrets: {
     id: undefined;

@@ -25,9 +25,12 @@ const NO_LOGIN = '4294967295';
 
 /**
  * Where a change comes from. api: a request to this host. cluster: another host, whose log has the user. agent: a
- * result of another change.
+ * result of another change. page: the web page, with the login and the address of the browser.
  */
-export type AuditSource = { origin: 'api'; user: Caller | undefined } | { origin: 'cluster' | 'agent' };
+export type AuditSource =
+  | { origin: 'api'; user: Caller | undefined }
+  | { origin: 'cluster' | 'agent' }
+  | { origin: 'page'; login: { id: string; role: api.PageRole }; client: string };
 
 export interface AuditLogOptions {
   folder: string;

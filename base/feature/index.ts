@@ -8,4 +8,5 @@ export * from './subsystem.ts';
 export { storeSubsystem, auditLogSubsystem, afterPredecessor, STORE_FILE, baseFeature } from './store.ts';
 export { AuditLog } from './audit-log.ts';
 export { identifyCaller } from './audit-log.ts';
+export { routerSubsystem } from './router.ts';
 export { collectStatus } from './status.ts';

@@ -26,7 +26,8 @@ import { type ProcessRecord, writeRecord } from './process-record.ts';
 
 /**
  * User and group of each kind of process. Debian and systemd give these numbers to no account. The proxies must not
- * control the connector, which is in the host's network namespace, and the checker must not read their keys.
+ * control the connector, which is in the host's network namespace, and the checker must not read their keys. The web
+ * page's server has the next lower number (features/page/server-process.ts).
  */
 export const USERS = { proxy: 65_527, connector: 65_526, checker: 65_525 };
 /** The host's root cgroup, as the managed plugin sees it. It exists only with cgroup v2. */

@@ -50,6 +50,21 @@ async function requireRevision(
   });
 }
 
+/**
+ * @error UNDO_OUTDATED The [web page](../guides/page.md) can undo only the newest change of the policy, and another one
+ * has followed. Nothing was changed. To go back further, use `weir policy history` and `weir policy revert`.
+ */
+function requireDirectlyBefore(restored: number, inForce: number): void {
+  if (restored === inForce - 1) return;
+  throw new UserError(
+    'UNDO_OUTDATED',
+    `only the newest change can be undone, and revision ${inForce} is in force`,
+    {
+      hint: `to go back anyway, run weir policy revert ${restored}`,
+    },
+  );
+}
+
 function isCut({ labels = [] }: Rule): boolean {
   return labels.some((label) => label.startsWith('weir:cut='));
 }
@@ -58,7 +73,7 @@ async function revert(
   { policy, policyHistory, policyLabels, audited }: Sources,
   call: Call<'revertPolicy'>,
 ): Promise<api.PolicyRevert> {
-  const { revision: restored, dryRun = false, ...options } = call.query;
+  const { revision: restored, dryRun = false, undo = false, ...options } = call.query;
   const { rules: stored } = await requireRevision(policyHistory, restored);
   // Another version of weir may have stored the rules, so they are checked like those of a file.
   const rules = await parseStoredRules(
@@ -67,11 +82,16 @@ async function revert(
   );
   // Cuts stay as they are now: going back to older rules must not reconnect a container that was cut off since.
   const plan = (current: readonly Rule[]): Rule[] => [...rules, ...current.filter(isCut)];
-  if (dryRun)
+  if (dryRun) {
+    if (undo) requireDirectlyBefore(restored, policy.revision);
     return { revision: policy.revision, restored, changes: ruleChanges(policy.rules, plan(policy.rules)) };
+  }
   return audited(call, 'policy.revert', async () => {
     let before: readonly Rule[] = [];
-    const { revision } = await policy.replace((current) => plan((before = current)), options);
+    const { revision } = await policy.replace((current, inForce) => {
+      if (undo) requireDirectlyBefore(restored, inForce);
+      return plan((before = current));
+    }, options);
     await policyLabels.follow(rules);
     return { revision, restored, changes: ruleChanges(before, plan(before)) };
   });

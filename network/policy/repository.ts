@@ -52,7 +52,7 @@ type Changed = { revision: number; count: number };
 type Imported = { revision: number; imported: readonly Rule[] };
 
 /** Computes the new rules from the current ones. `count` is the number of imported or deleted rules. */
-type Plan = (current: Rule[]) => { rules: Rule[]; count: number };
+type Plan = (current: Rule[], revision: number) => { rules: Rule[]; count: number };
 
 type Step = (current: PolicyState) => Promise<PolicyState | undefined>;
 
@@ -259,9 +259,15 @@ export class PolicyRepository {
   }
 
   /** Replaces all rules with those that `plan` returns for the current ones, with the checks of an import. */
-  replace(plan: (current: readonly Rule[]) => Rule[], options: ChangeOptions): Promise<Changed> {
-    return this.#change((current) => {
-      const [rules, present] = [plan(current), new Set(current.map((rule) => JSON.stringify(rule)))];
+  replace(
+    plan: (current: readonly Rule[], revision: number) => Rule[],
+    options: ChangeOptions,
+  ): Promise<Changed> {
+    return this.#change((current, revision) => {
+      const [rules, present] = [
+        plan(current, revision),
+        new Set(current.map((rule) => JSON.stringify(rule))),
+      ];
       this.#target.accept?.(rules.filter((rule) => !present.has(JSON.stringify(rule))));
       return { rules, count: rules.length };
     }, options);
@@ -339,7 +345,7 @@ export class PolicyRepository {
       held?.[Symbol.dispose]();
       held = attempts.use(new Disposables());
       if (rollbackSeconds === undefined) await this.pending.requireNone(current);
-      const { rules, ...planned } = plan(current.rules);
+      const { rules, ...planned } = plan(current.rules, current.revision);
       await pauseIfMany(rules);
       ({ count } = planned);
       await Promise.all(this.onRequire.emit(current.rules, rules));

@@ -21,6 +21,7 @@ const TOPICS = [
   'block lists',
   'cluster',
   'flows',
+  'web page',
 ];
 
 const TAG = /@limit ([^]*?)\*\/\n(.*)/g;

@@ -3,12 +3,12 @@ import { once } from 'node:events';
 import { type IncomingMessage, request, type RequestOptions, type ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { type Answers, type FakeAgent, withProgram } from '../base/command/fake-agent.test-support.ts';
-import { Client } from '../base/command/index.ts';
-import { type PageServer, servePage } from './page-server.ts';
-import { run } from './program.ts';
+import { type Answers, type FakeAgent, withCommands } from '../../base/command/fake-agent.test-support.ts';
+import { Client } from '../../base/command/index.ts';
+import { addUi } from './cli.ts';
+import { type PageServer, servePage } from './local-server.ts';
 
-const { fakeAgent, runWeir } = withProgram(run);
+const { fakeAgent, runWeir } = withCommands(addUi);
 
 async function serve(
   context: TestContext,
@@ -34,9 +34,14 @@ test('the page and its files are served with a Content-Security-Policy', async (
   for (const file of ['', 'app.js', 'style.css', 'licenses.txt']) {
     const { statusCode, headers } = await ask(url + file);
     assert.equal(statusCode, 200, file);
-    assert.match(String(headers['content-security-policy']), /^default-src 'none'; script-src 'self';/);
+    assert.match(String(headers['content-security-policy']), /^default-src 'none'; ?script-src 'self';/);
   }
   assert.equal((await ask(url.slice(0, -1))).headers.location, new URL(url).pathname);
+});
+
+test('weir ui reports a viewer without a login', async (context) => {
+  const { url } = await serve(context);
+  assert.equal(await text(await ask(`${url}session`)), '{"role":"viewer","hasLogin":false}');
 });
 
 test('without the token or with another Host, nothing is served', async (context) => {
