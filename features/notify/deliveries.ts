@@ -17,6 +17,8 @@ const MAX_WAIT_MS = 3_600_000;
 interface Options {
   file: string;
   host: string;
+  /** The URL of the web page, to which the messages link. */
+  pageUrl?: string | undefined;
   queue: Queue;
   clock: Clock;
   log: Log;
@@ -100,7 +102,8 @@ export class Deliveries {
   }
 
   #post({ url, format }: Webhook, batch: Batch): Promise<Failure | undefined> {
-    return post(url, formatMessage(format, this.#options.host, batch), this.#closing.signal);
+    const { host, pageUrl } = this.#options;
+    return post(url, formatMessage(format, host, batch, pageUrl), this.#closing.signal);
   }
 
   async #deliver(webhook: Webhook): Promise<void> {

@@ -20,6 +20,7 @@ import {
   storeSubsystem,
 } from '../../base/feature/index.ts';
 import { questionsSubsystem } from '../../cluster/feature.ts';
+import { pageSettings } from '../page/settings.ts';
 import { Deliveries } from './deliveries.ts';
 import { type Notification, singleLine } from './message.ts';
 import { Queue } from './queue.ts';
@@ -47,6 +48,7 @@ export const notifySubsystem = defineSubsystem({
   name: 'notifications',
   needs: [
     notifySettings,
+    pageSettings,
     questionsSubsystem,
     storeSubsystem, // locks the state folder
   ],
@@ -55,7 +57,7 @@ export const notifySubsystem = defineSubsystem({
     const { test, ...sender } =
       config.notifyFile === undefined
         ? idleSender(config.nodeName)
-        : await openSender(inputs, config.notifyFile);
+        : await openSender(inputs, config.notifyFile, config.pageUrl);
     const testOn = (node: string): Promise<api.NotifyTest> =>
       questions.ask(node, TEST_QUESTION, {}, ANSWER_MS).then(
         (answer) => answer as api.NotifyTest,
@@ -77,7 +79,7 @@ function idleSender(node: string): Sender {
   return { notifier: { send: () => {} }, test: () => Promise.resolve({ node, webhooks: [], problems }) };
 }
 
-async function openSender(inputs: CommonInputs, file: string): Promise<Sender> {
+async function openSender(inputs: CommonInputs, file: string, pageUrl: string | undefined): Promise<Sender> {
   const { config, supervisor } = inputs;
   const log = inputs.log.child('notify');
   const queue = new Queue(join(config.stateDir, QUEUE_FILE));
@@ -93,6 +95,7 @@ async function openSender(inputs: CommonInputs, file: string): Promise<Sender> {
   const deliveries = new Deliveries({
     file,
     host: config.nodeName,
+    pageUrl,
     queue,
     clock: monotonicClock,
     log,

@@ -5,7 +5,7 @@
 
 /** The kinds of notifications with their headings, in the order in which a digest lists them. */
 const HEADINGS = { status: 'Status', denied: 'Denied', new: 'New', test: 'Test' } as const;
-/** The space for the lines of a digest. With title and footer, it stays below Discord's 2,000 characters. */
+/** The space for the lines of a digest. With title, footer and link, it stays below Discord's 2,000 characters. */
 const DIGEST_BYTES = 1500;
 const DIGEST_LINES = 10;
 const TEXT_LENGTH = 300;
@@ -30,22 +30,22 @@ export interface Message {
   body: string;
 }
 
-type Content = Batch & { host: string; title: string; text: string };
+type Content = Batch & { host: string; title: string; text: string; url?: string };
 
 const FORMATS = {
   json: (content: Content): Message => jsonMessage(content),
-  ntfy: ({ title, text }: Content): Message => ({
-    headers: { 'content-type': 'text/plain; charset=utf-8', title },
+  ntfy: ({ title, text, url }: Content): Message => ({
+    headers: { 'content-type': 'text/plain; charset=utf-8', title, ...(url && { click: url }) },
     body: text,
   }),
-  slack: ({ title, text }: Content): Message =>
+  slack: ({ title, text, url }: Content): Message =>
     jsonMessage({
-      text: `${title}\n${codeBlock(text).replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')}`,
+      text: `${title}\n${codeBlock(text).replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')}${linkLine(url?.replaceAll('&', '&amp;'))}`,
       unfurl_links: false,
       unfurl_media: false,
     }),
-  discord: ({ title, text }: Content): Message =>
-    jsonMessage({ content: `${title}\n${codeBlock(text)}`, allowed_mentions: { parse: [] } }),
+  discord: ({ title, text, url }: Content): Message =>
+    jsonMessage({ content: `${title}\n${codeBlock(text)}${linkLine(url)}`, allowed_mentions: { parse: [] } }),
 };
 
 export type Format = keyof typeof FORMATS;
@@ -53,6 +53,11 @@ export const FORMAT_NAMES = Object.keys(FORMATS) as Format[];
 
 function jsonMessage(value: object): Message {
   return { headers: { 'content-type': 'application/json' }, body: JSON.stringify(value) };
+}
+
+/** Returns the last line of a chat message. Slack needs the angle brackets, and with them Discord shows no preview. */
+function linkLine(url: string | undefined): string {
+  return url === undefined ? '' : `\n<${url}>`;
 }
 
 /**
@@ -70,10 +75,26 @@ export function singleLine(text: string): string {
   return short.replaceAll(/[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu, ' ');
 }
 
-export function formatMessage(format: Format, host: string, batch: Batch): Message {
+/** With `pageUrl`, the message links to the web page. */
+export function formatMessage(format: Format, host: string, batch: Batch, pageUrl?: string): Message {
   const count = batch.notifications.length + batch.omitted;
   const title = `weir on ${host}${count > 1 ? `: ${count} notifications` : ''}`;
-  return FORMATS[format]({ host, title, text: digestText(batch), ...batch });
+  return FORMATS[format]({
+    host,
+    title,
+    text: digestText(batch),
+    ...(pageUrl && { url: pageLink(pageUrl, batch) }),
+    ...batch,
+  });
+}
+
+/** Returns the link to the view of the page that fits the batch. The ID of an entry is a hash, and no other gets into it. */
+function pageLink(pageUrl: string, { notifications, omitted }: Batch): string {
+  const entry = notifications.find(isForReview);
+  if (entry === undefined && omitted === 0) return pageUrl;
+  const isSingle =
+    entry !== undefined && notifications.length + omitted === 1 && /^[\da-f]{1,32}$/.test(entry.id);
+  return `${pageUrl}#view=review${isSingle ? `&entry=${entry.id}` : ''}`;
 }
 
 function isForReview({ kind }: Notification): boolean {
