@@ -48,7 +48,8 @@ test('the help of a subcommand has only its own examples', async () => {
 
 /** Replaces the actions of all commands, so that a command line is only parsed. */
 function withoutActions(command: Command): Command {
-  if (command.commands.length === 0) command.action(() => {});
+  // `weir ui` is the only command with both an action and subcommands.
+  if (command.commands.length === 0 || command.name() === 'ui') command.action(() => {});
   for (const below of command.commands) withoutActions(below);
   return command;
 }

@@ -99,6 +99,14 @@ const API: Omit<Suite, 'part'>[] = [
     isUnprivileged: true,
     concerns: 'examples/monitoring',
   },
+  {
+    name: 'the page behind proxies',
+    folder: 'test/api',
+    files: 'page-proxies',
+    peers: 'servers traefik',
+    concerns: 'features/page',
+  },
+  { name: 'the permanent page', folder: 'test/api', files: 'page', concerns: 'features/page agent/api' },
   { name: 'setup', folder: 'test/api', files: 'setup', concerns: 'scripts' },
   { name: 'other interfaces', folder: 'test/api', files: '*', concerns: 'base/kvstore features/secrets' },
   {
@@ -202,7 +210,7 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   },
   { name: 'a protected year', files: 'protect-year', concerns: 'features/protect features/suggest' },
   { name: 'settings of dockerd', files: 'dockerd-settings', concerns: 'driver ipam network/datapath/stack' },
-  { name: 'web page', files: 'ui', concerns: 'ui observe/query' },
+  { name: 'web page', files: 'ui', concerns: 'ui features/page observe/query' },
   { name: 'Compose stacks', files: 'stacks/*', concerns: 'driver features/bridges ipam network/endpoint' },
   { name: 'Debian package', files: 'package', peers: 'package-depends', concerns: DELIVERY },
 ];
@@ -347,6 +355,7 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
     peers: 'ansible firewalls traefik',
     concerns: 'bpf/lib/bridge features/bridges',
   },
+  { name: 'the page behind a container', files: 'page', peers: 'traefik', concerns: 'features/page' },
   { name: 'Compose 5', files: 'compose-hooks', peers: 'compose', concerns: 'driver network/endpoint' },
   {
     name: 'Docker',

@@ -1,5 +1,5 @@
 /**
- * Limits how fast passwords can be guessed. Each client has its own limit, so a stranger uses up only his own. A second
+ * Limits how fast passwords can be guessed. Each client has its own limit, which a stranger cannot use up. A second
  * limit holds for all clients together, against a guesser with many addresses. A client that has a login is exempt from
  * that one, so that such a guesser does not lock the owner out.
  */

@@ -192,3 +192,14 @@ test('the difference of a rule of protect is that of its entries, or else of its
   ]);
   assert.deepEqual(ruleChanges([rule], [{ ...rule, egress: [{}] }])[0]?.added, ['egress: {}']);
 });
+
+test('an undo is refused unless its revision is directly before the one in force', async (t) => {
+  const { add, revert, host } = await start(t, 'one');
+  await add('a');
+  await add('b');
+  for (const query of [{ revision: 1 }, { revision: 3 }, { revision: 1, dryRun: true }])
+    await assert.rejects(revert({ ...query, undo: true }), { code: 'UNDO_OUTDATED' });
+  const twice = await Promise.allSettled([2, 2].map((revision) => revert({ revision, undo: true })));
+  assert.deepEqual(twice.map(({ status }) => status).toSorted(), ['fulfilled', 'rejected']);
+  assert.equal(host.names, 'a');
+});

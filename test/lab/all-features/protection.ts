@@ -6,6 +6,7 @@ import { decide, openEntries } from '../protect-lab.ts';
 import { passes } from './attempts.ts';
 import { fails } from './denies.ts';
 import { NOTIFICATIONS } from './notifications.ts';
+import { WEB_PAGE } from './page.ts';
 import type { Feature } from './site.ts';
 
 /** Returns a rule as `weir protect --export policy` prints it. */
@@ -50,4 +51,4 @@ const ENFORCED: Feature = {
 };
 
 /** The webhooks report the denials between these containers. */
-export const PROTECTION: readonly Feature[] = [ENFORCED, NOTIFICATIONS];
+export const PROTECTION: readonly Feature[] = [ENFORCED, NOTIFICATIONS, WEB_PAGE];

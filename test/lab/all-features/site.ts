@@ -40,6 +40,7 @@ export const BLOCKED = '192.168.80.66';
 export const KEY = 'sk-never-in-the-container';
 export const FLOATING = '192.168.80.240';
 export const METRICS = '127.0.0.1:9962';
+export const PAGE = '127.0.0.1:8480';
 export const NAMES = ['api.example', 'docs.example', 'other.example'];
 export const WEBHOOKS = '/etc/weir/webhooks';
 const UPSTREAM = '/etc/weir/upstream.crt';
@@ -117,7 +118,16 @@ export class Site implements AsyncDisposable {
 
   startAgent(host: LabHost): Promise<void> {
     this.withoutAgent.delete(host);
-    const flags = ['--upstream-ca', UPSTREAM, '--metrics-listen', METRICS, '--notify-file', WEBHOOKS];
+    const flags = [
+      '--upstream-ca',
+      UPSTREAM,
+      '--metrics-listen',
+      METRICS,
+      '--notify-file',
+      WEBHOOKS,
+      '--page-listen',
+      PAGE,
+    ];
     return this.#cluster.startAgent(this.#cluster.hosts.indexOf(host), flags);
   }
 
