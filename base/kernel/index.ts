@@ -107,6 +107,7 @@ export { VerifierError } from './ebpf/object.ts';
 export { isPeerInContainer } from './host/peer-container.ts';
 export { tuneAllocator, releaseFreePages, reusingMemory } from './host/allocator.ts';
 export { keepAlive } from './host/keep-alive.ts';
+export { detachListener } from './host/detached-listener.ts';
 export { peerCredentials, socketDescriptor } from './host/peer-credentials.ts';
 
 export { readCommandLine } from './host/command-line.ts';

@@ -1,16 +1,19 @@
 /**
  * Runs the permanent page's server (server/main.ts) as a child process without privileges. The agent opens the TCP port
  * and the folders for it, so any port works, and so does an installation in a folder that only root can enter.
+ *
+ * A process of Node.js has 70 MB resident, so the server ends while it has no visitors. The agent keeps the port open, and
+ * starts the server again when a connection waits there. The agent itself accepts none.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, chownSync, closeSync, mkdirSync, openSync } from 'node:fs';
 import type { RequestListener } from 'node:http';
-import { createServer, type Server, type Socket } from 'node:net';
+import { createServer } from 'node:net';
 import { join, relative } from 'node:path';
 import { HostError, installedPath, type Listener, listenOnSocket } from '../../base/core/index.ts';
 import type { ListenAddress } from '../../base/feature/index.ts';
-import { socketDescriptor } from '../../base/kernel/index.ts';
+import { detachListener, onReadable } from '../../base/kernel/index.ts';
 import { INSTALLATION_FD, type ServerSettings, SOCKET_NAME } from './server/protocol.ts';
 
 /** The server's user and group. No account has this number, and neither do weir's proxies. */
@@ -39,7 +42,7 @@ export interface ServerOptions {
   folder: string;
   /** Answers the calls on that socket. */
   api: RequestListener;
-  /** Is called when the server accepts requests. */
+  /** Is called each time the server has started, and accepts requests. */
   onReady: () => void;
 }
 
@@ -55,7 +58,8 @@ function pageFailed(problem: string, hint?: string): HostError {
   return new HostError('PAGE_FAILED', problem, hint === undefined ? {} : { hint });
 }
 
-async function openPort(listen: ListenAddress): Promise<Server> {
+/** Resolves to the descriptor of the listening socket. */
+async function openPort(listen: ListenAddress): Promise<number> {
   const server = createServer().listen(listen);
   await once(server, 'listening').catch(({ code = 'an error' }: NodeJS.ErrnoException) => {
     throw pageFailed(
@@ -63,7 +67,7 @@ async function openPort(listen: ListenAddress): Promise<Server> {
       'choose another page-listen',
     );
   });
-  return server;
+  return detachListener(server);
 }
 
 /** Listens on a socket that only root and the server can open. */
@@ -76,8 +80,7 @@ async function openApi({ folder, api }: ServerOptions): Promise<Listener> {
   return listener;
 }
 
-/** Starts the process, and closes the agent's copy of the port before it can accept a connection. */
-function spawnServer({ folder, settings }: ServerOptions, port: Server): ChildProcess {
+function spawnServer({ folder, settings }: ServerOptions, port: number): ChildProcess {
   const folders: number[] = [];
   try {
     const installation = installedPath('.');
@@ -94,20 +97,20 @@ function spawnServer({ folder, settings }: ServerOptions, port: Server): ChildPr
         detached: true,
         cwd: '/',
         env: { PATH: process.env['PATH'] ?? '/usr/bin:/bin', NODE_ENV: 'production' },
-        stdio: ['pipe', 'pipe', 'pipe', ...folders, socketDescriptor(port as unknown as Socket)],
+        stdio: ['pipe', 'pipe', 'pipe', ...folders, port],
       },
     );
   } finally {
-    port.close();
     for (const descriptor of folders) closeSync(descriptor);
   }
 }
 
-/** Resolves when the process has ended, to the reason. */
-async function waitForEnd(child: ChildProcess): Promise<string> {
+/** Resolves when the process has ended, to the reason; to undefined if it has ended for lack of visitors. */
+async function waitForEnd(child: ChildProcess): Promise<string | undefined> {
   let output = '';
   child.stderr?.on('data', (chunk) => (output = (output + String(chunk)).slice(-4000)));
   const [code, signal] = (await once(child, 'close')) as [number | null, string | null];
+  if (code === 0) return undefined;
   const line = /^(\w*Error\b|setpriv).*/m
     .exec(output)?.[0]
     .replaceAll(/\p{Cc}/gu, ' ')
@@ -115,18 +118,43 @@ async function waitForEnd(child: ChildProcess): Promise<string> {
   return `the server has ended with ${signal ?? `code ${code}`}${line === undefined ? '' : `: ${line}`}`;
 }
 
-/** Runs the server until `signal` aborts. Rejects with HostError PAGE_FAILED if it cannot listen, or ends before that. */
+/** Runs the process until it has no visitors, or `signal` aborts. Rejects with HostError PAGE_FAILED if it crashes. */
+async function serveVisitors(options: ServerOptions, port: number, signal: AbortSignal): Promise<void> {
+  const child = spawnServer(options, port);
+  const kill = (): void => void child.kill('SIGKILL');
+  child.stdout?.once('data', options.onReady);
+  signal.addEventListener('abort', kill);
+  const reason = await waitForEnd(child).finally(() => signal.removeEventListener('abort', kill));
+  if (reason !== undefined && !signal.aborted) throw pageFailed(reason);
+}
+
+/** Resolves when a connection waits on the port, or `signal` aborts. */
+function waitForVisitor(port: number, signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return Promise.resolve();
+  return new Promise((resolve) => {
+    const watch = onReadable(port, end);
+    function end(): void {
+      watch[Symbol.dispose]();
+      signal.removeEventListener('abort', end);
+      resolve();
+    }
+    signal.addEventListener('abort', end);
+  });
+}
+
+/** Serves the page until `signal` aborts. Rejects with HostError PAGE_FAILED if it cannot listen, or the server crashes. */
 export async function runServer(options: ServerOptions, signal: AbortSignal): Promise<void> {
   const api = await openApi(options);
+  let port: number | undefined;
   try {
-    const child = spawnServer(options, await openPort(options.listen));
-    const kill = (): void => void child.kill('SIGKILL');
-    child.stdout?.once('data', options.onReady);
-    signal.addEventListener('abort', kill);
-    if (signal.aborted) kill();
-    const reason = await waitForEnd(child).finally(() => signal.removeEventListener('abort', kill));
-    if (!signal.aborted) throw pageFailed(reason);
+    port = await openPort(options.listen);
+    // The first start does not wait for a visitor, so that the status shows a server that cannot start.
+    while (!signal.aborted) {
+      await serveVisitors(options, port, signal);
+      await waitForVisitor(port, signal);
+    }
   } finally {
+    if (port !== undefined) closeSync(port);
     await api.close();
   }
 }

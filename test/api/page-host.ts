@@ -80,7 +80,7 @@ export class PageHost implements AsyncDisposable {
     return `http://127.0.0.1:${this.port}/`;
   }
 
-  /** The process of the server, which is this process's child. */
+  /** The process of the server, which is this process's child; NaN while there is none. */
   get pid(): number {
     const children = readFileSync(`/proc/self/task/${process.pid}/children`, 'utf8').trim().split(' ');
     return Number(

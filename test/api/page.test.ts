@@ -50,6 +50,12 @@ test('the page does not listen without a password, and a busy port is a line of 
   assert.equal((await host.reports(/^the page is served on 127/)).state, 'ok');
 });
 
+test('without a visitor, the page has no process, and the first request starts one', async () => {
+  await until('the server has ended', () => Number.isNaN(host.pid));
+  assert.equal((await host.status()).state, 'ok');
+  assert.equal(await statusOf('session'), 200);
+});
+
 test("the page's server runs as its own user, without capabilities", () => {
   const status = readFileSync(`/proc/${host.pid}/status`, 'utf8');
   for (const line of [/^Uid:(\t65524){4}$/m, /^Gid:(\t65524){4}$/m, /^Groups:\s*$/m, /^NoNewPrivs:\t1$/m])
