@@ -83,7 +83,7 @@ const flowLines = (first: number, count: number): string =>
 /** Returns the milliseconds until the map is drawn, until a denial shows, and the longest frames of map and table. */
 async function round({ page, url }: Visit, send: (lines: string) => void): Promise<number[]> {
   await page.goto('about:blank');
-  await page.goto(`${url}#unfold=${PROJECTS.join('%0A')}`, { waitUntil: 'commit' });
+  await page.goto(`${url}#view=map&unfold=${PROJECTS.join('%0A')}`, { waitUntil: 'commit' });
   const drawnMs = await page.evaluate<number>(shown('.edge', SERVICES));
   let sent = 0;
   const load = setInterval(() => send(flowLines((sent += PER_SECOND / 50), PER_SECOND / 50)), 20);

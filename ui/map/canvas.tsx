@@ -1,285 +1,172 @@
 /**
- * Draws the map of `weir ui`, which shows who talks to whom, as SVG. It also handles selecting by pointer and keyboard;
- * layout.ts computes the positions, and camera.ts pans and zooms.
+ * Draws the map of `weir ui`, which shows who talks to whom. Boxes (box.tsx) and labels are HTML, and the lines behind them
+ * are SVG. The browser sizes each box for its whole text. Then layout.ts computes the positions, and camera.ts pans and
+ * zooms.
  *
- * A box is a "party": a service, a container, a host or an external server (../model/party.ts). An "edge" is the
- * traffic from one party to another with one outcome: allowed, denied or audited. The user can "fold" a whole project
- * into one box (../model/fold.ts). A line is a "wire": one edge, or several if one of its ends is folded. A "reading"
- * is the label and width that the traffic gives a line (../model/measure.ts).
+ * A line is a "wire": one edge, or several if one of its ends is a folded project (../model/fold.ts).
  */
-import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
-import { counted } from '../model/flow-text.ts';
-import type { Fold, Folded, Wire } from '../model/fold.ts';
-import type { Graph } from '../model/graph.ts';
-import { type Reading, measureEdges } from '../model/measure.ts';
-import { partyName, type Party, partyTitle } from '../model/party.ts';
-import { MARKS } from '../parts.tsx';
+import type { JSX, RefObject } from 'preact';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { rowLimits } from '../model/box-rows.ts';
+import { foldId, type Wire } from '../model/fold.ts';
+import { FAILING, SIGNS, STANDING_TEXTS, type WireText, wireText } from '../model/wire-text.ts';
+import {
+  boxClass,
+  BoxContent,
+  FoldButton,
+  isSelected,
+  type MapProps,
+  nameWith,
+  wireKey,
+  wireSelection,
+} from './box.tsx';
+import type { Point } from './bends.ts';
 import { type Camera, useCamera } from './camera.ts';
-import { type Drawing, Layout, svgPath, type Route, type Size } from './layout.ts';
-import type { Point } from './router.ts';
+import { type Area, type Drawing, Layout, svgPath } from './layout.ts';
+import { MapList } from './list.tsx';
 
-/** Below this scale, small texts cannot be read. */
-const FAR = 0.5;
-const FAILING = '▲';
+/** With more lines, labels omit the rate. */
+const MAX_RATES = 8;
+/** The room for a label with a rate or bytes. It is fixed, so that a new value moves nothing. */
+const LABEL_WIDTHS = { rate: 108, bytes: 72, both: 150 };
+const NOTHING: Drawing = { width: 1, height: 1, nodes: new Map(), frames: new Map(), routes: new Map() };
 
-interface Props {
-  graph: Graph;
-  folded: Folded;
-  /** The time that the recent totals cover, for computing rates. */
-  recentSeconds: number;
-  /** What the labels of lines show: a key of `MEASURES` (model/measure.ts). */
-  measure: string;
-  /** The IDs of the selected edge and of the selected party. */
-  edge: string | undefined;
-  party: string | undefined;
-  select(selection: { edge?: string; party?: string }): void;
-  setFolded(titles: string[], isFolded: boolean): void;
-}
-
-interface Pressable {
-  /** The CSS class for the selection: "selected", "near" (a line of the selected box), "faint" (other lines), or "". */
-  state: string;
-  press(): void;
-  reveal(point: Point): void;
-}
-
-/** Returns the attributes that make an SVG element act as a button. When it gets the focus, the map pans to `at`. */
-function button({ state, press, reveal }: Pressable, name: string, at: Point): object {
-  return {
-    role: 'button',
-    tabindex: 0,
-    'aria-label': name,
-    'aria-pressed': state === 'selected',
-    onClick: press,
-    onFocus: () => reveal(at),
-    onKeyDown: (event: KeyboardEvent) => {
-      if (event.key !== 'Enter' && event.key !== ' ') return;
-      event.preventDefault();
-      press();
-    },
-  };
-}
-
-function shortened(text: string, length: number): string {
-  return text.length <= length ? text : `${text.slice(0, length / 2 - 1)}…${text.slice(-length / 2)}`;
-}
-
-type EdgeProps = Pressable & {
+interface Line {
   wire: Wire;
-  route: Route;
-  size: Size;
-  reading: Reading;
-};
-
-function classes(flags: Record<string, unknown>): string {
-  return Object.keys(flags)
-    .filter((name) => flags[name])
-    .join(' ');
+  text: WireText;
+  label: string;
+  labelWidth: number;
 }
 
-function edgeClass({ wire, route, state, reading }: EdgeProps): string {
-  const flags = {
-    idle: reading.isIdle,
-    direct: route.isSelfRouted,
-    covered: route.isCovered,
-    failing: reading.trouble,
-  };
-  return `${wire.outcome} ${state} ${classes(flags)}`;
-}
-
-function EdgeLine(props: EdgeProps): JSX.Element {
-  const path = svgPath(props.route);
-  const width = (1.5 + Math.min(5, props.reading.weight)).toFixed(1);
-  // a failing line gets the arrowhead of audited lines
-  const arrow = props.reading.trouble === undefined ? props.wire.outcome : 'audited';
-  return (
-    <g class={`wire ${edgeClass(props)}`} onClick={props.press}>
-      <path class="reach" d={path} />
-      <path class="line" d={path} stroke-width={width} marker-end={`url(#${arrow})`} />
-    </g>
-  );
-}
-
-function EdgeLabel(props: EdgeProps): JSX.Element {
-  const { wire, reading, size } = props;
-  const { trouble, details } = reading;
-  const { from, to, outcome } = wire;
-  const ports = [...new Set(wire.edges.flatMap((edge) => edge.summary.ports))];
-  const at = props.route.label;
-  const name = `${partyTitle(from)} to ${partyTitle(to)}, port ${ports.join(', ')}, ${outcome}`;
-  const mark =
-    (outcome === 'allowed' ? '' : `${MARKS[outcome]} `) + (trouble === undefined ? '' : `${FAILING} `);
-  // the first port, and the number of further ones, as in "443 +2"
-  const short = `${mark}${ports[0]}${ports.length > 1 ? ` +${ports.length - 1}` : ''}`;
-  const full = `${short} · ${trouble ?? reading.text}`;
-  const bytes = trouble === undefined && reading.sum && mark + (size.isCompact ? reading.sum : reading.text);
-  const text = bytes || (size.isCompact ? short : full);
-  const [width, { height }] = [Math.max(size.label.width * 0.7, text.length * 6.6 + 12), size.label];
-  return (
-    <g
-      class={`edge ${edgeClass(props)}`}
-      transform={`translate(${at.x} ${at.y})`}
-      {...button(props, `${name}: ${full}`, at)}
-    >
-      <title>{`${name}: ${full}\n${details}`.trim()}</title>
-      <rect x={-width / 2} y={-height / 2} width={width} height={height} rx={height / 2} />
-      <text y={4}>{text}</text>
-    </g>
-  );
-}
-
-type PartyProps = Pressable & {
-  party: Party;
-  at: Point;
-  size: Size;
-  running: number;
-  fold: Fold | undefined;
-  hasErrors: boolean;
-};
-
-function partyCaption({ party: { kind, cluster }, running, fold, hasErrors }: PartyProps): string {
-  if (fold !== undefined) {
-    const mark = fold.denied > 0 ? `, ${MARKS.denied} ${fold.denied}` : '';
-    return `${fold.members} folded${mark}${hasErrors ? `, ${FAILING}` : ''}`;
-  }
-  if (kind === 'host' || kind === 'outside') return kind;
-  if (cluster !== undefined) return 'other cluster';
-  return running === 0 ? 'not running' : counted(running, 'container');
-}
-
-function partyClass({ party: { kind, cluster }, state, running, fold, hasErrors }: PartyProps): string {
-  const remote = cluster !== undefined;
-  const gone = running === 0 && !remote && (kind === 'service' || kind === 'container');
-  return `party ${kind} ${state} ${classes({ gone, remote, troubled: fold?.denied, failing: hasErrors })}`;
-}
-
-function PartyShape(props: PartyProps): JSX.Element {
-  const { party, at, size, fold } = props;
-  const { width, height } = size.node;
-  const [name, caption] = [shortened(partyName(party), size.isCompact ? 16 : 20), partyCaption(props)];
-  const where = party.project === undefined ? '' : `${party.project}: `;
-  const hasCaption = !size.isCompact || fold !== undefined;
-  const [nameY, captionY] = size.isCompact ? [hasCaption ? -1 : 5, 12] : [-2, 14];
-  return (
-    <g
-      class={partyClass(props)}
-      transform={`translate(${at.x} ${at.y})`}
-      {...button(props, `${where}${name} ${caption}`, at)}
-    >
-      <title>{`${partyTitle(party)}: ${caption}`}</title>
-      <rect
-        x={-width / 2}
-        y={-height / 2}
-        width={width}
-        height={height}
-        rx={party.kind === 'outside' ? height / 2 : 8}
-      />
-      <text class={partyName(party).length > (size.isCompact ? 12 : 14) ? 'name long' : 'name'} y={nameY}>
-        {name}{' '}
-      </text>
-      {hasCaption && (
-        <text class="caption" y={captionY}>
-          {caption}
-        </text>
-      )}
-    </g>
-  );
-}
-
-type GroupsProps = Pick<Pressable, 'reveal'> & { drawing: Drawing; scale: number; fold(title: string): void };
-
-function Groups({ drawing, scale, fold, reveal }: GroupsProps): JSX.Element {
-  const size = scale < FAR ? Math.min(26, 13 / scale) : 13;
-  const shapes = drawing.groups.map(({ title, ...box }) => {
-    const text = shortened(title, Math.max(8, Math.floor(box.width / size / 0.62) - 4));
-    return (
-      <g class="group">
-        <rect {...box} rx={12} />
-        <text
-          x={box.x + 12}
-          y={box.y + 20}
-          font-size={size}
-          {...button({ state: '', press: () => fold(title), reveal }, `Fold ${text}`, box)}
-        >
-          ▾ {text}
-        </text>
-      </g>
-    );
+function listLines({ folded: { wires }, recentSeconds, measure }: MapProps): Line[] {
+  const hasRates = wires.length <= MAX_RATES;
+  const [least, most] = measure === '' ? [0, LABEL_WIDTHS.rate] : [LABEL_WIDTHS.bytes, LABEL_WIDTHS.both];
+  return wires.map((wire) => {
+    const text = wireText(wire, recentSeconds, measure);
+    const port = wireText(wire, recentSeconds, '').short;
+    const labelWidth = Math.max(hasRates ? most : least, port.length * 8 + 12);
+    return { wire, text, label: hasRates ? text.full : text.short, labelWidth };
   });
-  return <g>{shapes}</g>;
 }
 
-const ARROWS = Object.keys(MARKS).map((outcome) => (
+/** Measures the boxes in `sheet` after each rendering, and returns their layout. Undefined if there is none. */
+function useDrawing(
+  sheet: RefObject<HTMLElement | null>,
+  { folded }: MapProps,
+  lines: Line[],
+): Drawing | undefined {
+  const [layout] = useState(() => new Layout());
+  const [drawing, setDrawing] = useState<Drawing | undefined>(NOTHING);
+  useLayoutEffect(() => {
+    const elements = sheet.current?.querySelectorAll<HTMLElement>('.map-box');
+    if (elements === undefined) return;
+    const nodes = folded.boxes.map(({ party: { id }, frame }, at) => {
+      const { offsetWidth: width, offsetHeight: height } = elements[at]!;
+      return { id, frame, width, height };
+    });
+    const links = lines.map(({ wire, labelWidth }) => ({
+      id: wireKey(wire),
+      from: wire.from.id,
+      to: wire.to.id,
+      labelWidth,
+    }));
+    setDrawing(layout.of(nodes, links));
+  }, [folded]);
+  return drawing;
+}
+
+const placed = (at: Point | undefined): Record<string, string | number> =>
+  at === undefined ? { opacity: 0 } : { left: `${at.x}px`, top: `${at.y}px` };
+
+const ARROWS = Object.keys(SIGNS).map((standing) => (
   <marker
-    id={outcome}
-    class={outcome}
+    id={`arrow-${standing}`}
+    class={standing}
     viewBox="0 0 10 10"
     refX={9}
     refY={5}
     orient="auto"
     markerUnits="userSpaceOnUse"
-    markerWidth={10}
-    markerHeight={10}
+    markerWidth={9}
+    markerHeight={9}
   >
     <path d="M0 0L10 5L0 10z" />
   </marker>
 ));
 
-const LEGEND = (
-  <p class="legend">
-    <span class="key allowed" /> allowed <span class="key denied" /> {MARKS.denied} denied{' '}
-    <span class="key audited" /> {MARKS.audited} audited
-    <span class="key failing" /> {FAILING} failing
-    <span class="muted">A title folds its project</span>
-  </p>
-);
-
-function wireState({ edges, from, to }: Wire, { edge, party }: Props): string {
-  if (edges.some(({ id }) => id === edge)) return 'selected';
-  if (party === undefined) return '';
-  return from.id === party || to.id === party ? 'near' : 'faint';
-}
-
-interface Scene extends Pick<Camera, 'reveal'> {
+interface LinesProps {
+  map: MapProps;
+  lines: Line[];
   drawing: Drawing;
-  unfold(...boxes: Party[]): void;
+  /** The ID of the box or wire under the pointer or with the focus. */
+  pointed: string | undefined;
+  point(id: string | undefined): void;
 }
 
-function edgeProps(props: Props, { drawing, reveal, unfold }: Scene): EdgeProps[] {
-  const [{ folded, select }, { size }] = [props, drawing];
-  return folded.wires.map((wire): EdgeProps => {
-    const press = (): void =>
-      wire.edges.length === 1 ? select({ edge: wire.edges[0]!.id }) : unfold(wire.from, wire.to);
-    const [route, reading] = [
-      drawing.routes.get(wire.id)!,
-      measureEdges(wire.edges, props.recentSeconds, props.measure),
-    ];
-    return { wire, route, size, press, reveal, reading, state: wireState(wire, props) };
+/** Returns the events that make an element the pointed one. */
+function pointing(id: string, point: LinesProps['point']): object {
+  const [enter, leave] = [() => point(id), () => point(undefined)];
+  return { onPointerEnter: enter, onPointerLeave: leave, onFocusIn: enter, onFocusOut: leave };
+}
+
+/** Draws the lines and their labels. Those of the pointed or selected box or wire stand out. */
+function Lines({ map, lines, drawing, pointed, point }: LinesProps): JSX.Element {
+  const id = pointed ?? map.selection.party;
+  const isNear = ({ wire }: Line): boolean =>
+    [wire.id, wire.from.id, wire.to.id].includes(id ?? '') || isSelected(wire, map.selection);
+  const others = lines.some(isNear) ? 'faint' : '';
+  const drawn = lines.flatMap((line) => {
+    const { wire, text } = line;
+    const route = drawing.routes.get(wireKey(wire));
+    const state = `${wire.standing} ${text.trouble === undefined ? '' : 'failing'} ${isNear(line) ? 'near' : others}`;
+    const events = { ...pointing(wire.id, point), onClick: () => map.select(wireSelection(wire)) };
+    return route === undefined ? [] : { ...line, route, state, events };
   });
-}
-
-function partyElements(props: Props, { drawing, reveal, unfold }: Scene): JSX.Element[] {
-  const [{ graph, folded, select }, { size }] = [props, drawing];
-  return folded.parties.map((party) => (
-    <PartyShape
-      key={party.id}
-      party={party}
-      reveal={reveal}
-      size={size}
-      at={drawing.nodes.get(party.id)!}
-      hasErrors={folded.folds.get(party.id)?.edges.some(({ summary }) => summary.trouble) === true}
-      fold={folded.folds.get(party.id)}
-      running={graph.running.get(party.id) ?? 0}
-      state={party.id === props.party ? 'selected' : ''}
-      press={() => (party.kind === 'fold' ? unfold(party) : select({ party: party.id }))}
-    />
-  ));
-}
-
-function Zoom({ zoom, fit }: Pick<Camera, 'zoom' | 'fit'>): JSX.Element {
   return (
-    <div class="zoom">
+    <>
+      <svg width={drawing.width} height={drawing.height} aria-hidden="true">
+        <defs>{ARROWS}</defs>
+        {drawn.map(({ wire, text, route, state, events }) => (
+          <g key={wire.id} class={`map-line ${state} ${text.isIdle ? 'idle' : ''}`} {...events}>
+            <path class="reach" d={svgPath(route)} />
+            <path
+              class="stroke"
+              d={svgPath(route)}
+              stroke-width={(1.5 + Math.min(3, text.weight)).toFixed(1)}
+              marker-end={`url(#arrow-${text.trouble === undefined ? wire.standing : 'audited'})`}
+            />
+          </g>
+        ))}
+      </svg>
+      {drawn.map(({ wire, text, label, route, state, events }) => (
+        <button
+          key={wireKey(wire)}
+          class={`edge map-label ${state}`}
+          style={placed(route.label)}
+          aria-label={nameWith(label, text.name)}
+          aria-pressed={isSelected(wire, map.selection)}
+          title={`${text.name}\n${text.details}`.trim()}
+          {...events}
+        >
+          {label}
+        </button>
+      ))}
+    </>
+  );
+}
+
+function Foot({ zoom, fit, isCut }: Pick<Camera, 'zoom' | 'fit' | 'isCut'>): JSX.Element {
+  return (
+    <div class="map-foot">
+      <p>
+        {(['allowed', 'denied', 'lifted', 'audited'] as const).map((standing) => (
+          <span class={`map-key ${standing}`}>
+            {SIGNS[standing]} {STANDING_TEXTS[standing]}
+          </span>
+        ))}
+        <span class="map-key failing">{FAILING} failing</span>
+      </p>
+      {isCut && <span class="muted">Drag to see the rest</span>}
       <button aria-label="Zoom in" onClick={() => zoom(1.4)}>
         +
       </button>
@@ -291,57 +178,80 @@ function Zoom({ zoom, fit }: Pick<Camera, 'zoom' | 'fit'>): JSX.Element {
   );
 }
 
-export function Canvas(props: Props): JSX.Element {
-  const { folded } = props;
-  const [layout] = useState(() => new Layout());
-  const drawing = layout.of(folded.parties, folded.wires);
-  const { size } = drawing;
-  const { frame, view, zoom, fit, reveal, handlers } = useCamera(drawing);
-  const setFolded = (titles: string[], isFolded: boolean): void => {
-    props.setFolded(titles, isFolded);
-    fit();
-    frame.current?.focus({ preventScroll: true }); // the pressed element goes away
+/** Returns the place of the selection, or else of the group that the user has last folded or opened. */
+function focusArea(
+  { folded, selection }: MapProps,
+  { nodes, frames, routes }: Drawing,
+  title: string,
+): Area | undefined {
+  const wire = folded.wires.find((each) => isSelected(each, selection));
+  const label = wire && routes.get(wireKey(wire))?.label;
+  if (label !== undefined) return { ...label, width: 0, height: 0 };
+  const box = folded.boxes.find(
+    ({ party, sites, inner }) =>
+      party.id === selection.party ||
+      selection.wire?.startsWith(`${party.id} `) ||
+      (selection.edge !== undefined && [...sites, ...inner].some(({ id }) => id === selection.edge)),
+  );
+  return nodes.get(box?.party.id ?? foldId(title)) ?? frames.get(title);
+}
+
+export function Canvas(props: MapProps): JSX.Element {
+  const sheet = useRef<HTMLDivElement>(null);
+  const [pointed, point] = useState<string | undefined>(undefined);
+  const [toggled, setToggled] = useState('');
+  const lines = listLines(props);
+  const laidOut = useDrawing(sheet, props, lines);
+  const drawing = laidOut ?? NOTHING;
+  const { frame, view, handlers, reset, ...controls } = useCamera(
+    drawing,
+    focusArea(props, drawing, toggled),
+  );
+  if (laidOut === undefined) return <MapList {...props} />;
+  const setFolded = (title: string, isFolded: boolean): void => {
+    props.setFolded(title, isFolded);
+    setToggled(title);
+    reset();
   };
-  const unfold = (...boxes: Party[]): void =>
-    setFolded(
-      boxes.flatMap(({ kind, name }) => (kind === 'fold' ? name : [])),
-      false,
-    );
-  const scene = { drawing, reveal, unfold };
-  const edges = edgeProps(props, scene);
+  const [map, limitOf] = [{ ...props, setFolded }, rowLimits(props.folded.boxes)];
   return (
-    <div class="canvas">
-      <svg
+    <div class="map">
+      <div
         ref={frame}
-        class={`${view.scale < FAR ? 'far' : ''} ${size.isCompact ? 'compact' : ''}`}
+        class="map-window"
         role="group"
-        tabindex={0}
+        tabIndex={0}
         aria-label="Map. Arrow keys move it, plus and minus zoom, 0 shows all."
         {...handlers}
       >
-        <defs>{ARROWS}</defs>
-        <g transform={`translate(${view.x} ${view.y}) scale(${view.scale})`}>
-          <Groups
-            drawing={drawing}
-            reveal={reveal}
-            scale={view.scale}
-            fold={(title) => setFolded([title], true)}
-          />
-          <g>
-            {edges.map((each) => (
-              <EdgeLine key={each.wire.id} {...each} />
-            ))}
-          </g>
-          <g>
-            {edges.map((each) => (
-              <EdgeLabel key={each.wire.id} {...each} />
-            ))}
-          </g>
-          <g>{partyElements(props, scene)}</g>
-        </g>
-      </svg>
-      <Zoom zoom={zoom} fit={fit} />
-      {LEGEND}
+        <div
+          ref={sheet}
+          class="map-sheet"
+          style={{ transform: `translate(${view.x}px, ${view.y}px) scale(${view.scale})` }}
+        >
+          {[...drawing.frames].map(([title, area]) => (
+            <div
+              key={title}
+              class="map-frame"
+              style={{ ...placed(area), width: `${area.width}px`, height: `${area.height}px` }}
+            >
+              <FoldButton title={title} isFolded={false} map={map} />
+            </div>
+          ))}
+          {map.folded.boxes.map((box) => (
+            <div
+              key={`\n${box.party.id}`}
+              class={boxClass(box, map)}
+              style={placed(drawing.nodes.get(box.party.id))}
+              {...pointing(box.party.id, point)}
+            >
+              <BoxContent box={box} map={map} limit={limitOf(box)} />
+            </div>
+          ))}
+          <Lines map={map} lines={lines} drawing={drawing} pointed={pointed} point={point} />
+        </div>
+      </div>
+      <Foot {...controls} />
     </div>
   );
 }

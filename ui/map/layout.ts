@@ -1,455 +1,320 @@
 /**
- * Computes the positions on the map of `weir ui`, which shows who talks to whom, so that it is readable without zooming
- * if possible. Its boxes ("parties") are services, containers, hosts and external servers, or whole Compose projects
- * that are "folded" into one box. Its edges ("links") lead from clients to servers.
+ * Computes the positions on the map of `weir ui` with the library dagre: clients are left of their servers, and the boxes
+ * of an open project are in a frame. The caller measures the boxes, so this file knows nothing about their content.
  *
- * The library dagre draws a small graph well, but a large one becomes slow and too big for the window, and any new edge can
- * move everything. So a small map is one dagre drawing. A larger one has a drawing for each project, and these are packed
- * to fill the window; a new edge then changes only one of them. Edges between projects are routed around the boxes by
- * router.ts. If the result is still too large, the boxes become smaller.
- *
- * Example: a map with 12 boxes and 15 edges is first tried as one drawing with large boxes, and is used if it fits at a
- * scale of at least 0.85. A map with 38 boxes in six projects gets six drawings with small boxes.
+ * One drawing of everything would be slow and tall, and a new line could move every box. So each "island", a set of
+ * boxes that lines or frames connect, is laid out alone and remembered. The islands are then packed into rows.
  */
 import { Graph, layout } from '@dagrejs/dagre';
-import { partyGroup, OTHERS } from '../model/fold.ts';
-import { type Party, frameTitle } from '../model/party.ts';
-import { type Area, CELL, type Extent, pathAround, type Point, Router } from './router.ts';
+import { type Placed, type Point, untangle, widenGaps } from './bends.ts';
 
-export interface Size {
-  node: Extent;
-  /** The size of an edge's label. It is the same for all texts, so that a new rate moves nothing. */
-  label: Extent;
-  /** The horizontal and vertical distance between boxes. */
-  gap: Point;
-  /** Whether boxes omit their caption, and labels their rate. */
-  isCompact: boolean;
-}
-
-const ROOMY: Size = {
-  node: { width: 156, height: 48 },
-  label: { width: 112, height: 22 },
-  gap: { x: 56, y: 20 },
-  isCompact: false,
-};
-const COMPACT: Size = {
-  node: { width: 128, height: 32 },
-  label: { width: 56, height: 18 },
-  gap: { x: 20, y: 10 },
-  isCompact: true,
-};
-/**
- * The space for the map in a window of 1440 × 800. The real window's size is not used, so that resizing it moves
- * nothing.
- */
-const FRAME = { width: 1392, height: 590 };
-/** From this scale on, all texts are easy to read. */
-const READABLE = 0.85;
-const PAD = 12;
-const TITLE = 30;
-const GAP = 36;
-/** The limits for drawing the whole map with dagre at once. `idle` counts boxes without an edge. */
-const ONE_DRAWING = { parties: 36, links: 70, idle: 10 };
-/** The most links in one dagre drawing. With more, dagre takes too long, and the boxes are put in a grid. */
-const MAX_LINKS = 150;
-/** The budget for routing around boxes, as links times grid cells. Further links get direct lines. */
-const MAX_SEARCH = 1_000_000;
-/** If a project has more boxes than this without an edge inside the project, these get a grid of their own. */
-const MAX_IDLE = 4;
-/** The title of the part that collects the boxes of folded projects. It gets no frame. */
-const FOLDED = 'Folded';
-
-/** `x` and `y` are the top left corner. */
-export interface Box extends Point {
+export interface Extent {
   width: number;
   height: number;
 }
 
+/** `x` and `y` are the top left corner. */
+export type Area = Point & Extent;
+
+export interface Node extends Extent {
+  id: string;
+  /** The title of the frame around it. */
+  frame: string | undefined;
+}
+
 export interface Link {
   id: string;
-  from: Party;
-  to: Party;
+  from: string;
+  to: string;
+  labelWidth: number;
 }
 
 export interface Route {
+  /** From client to server. The line is horizontal at each point. */
   points: Point[];
+  /** The center of the label. */
   label: Point;
-  /** Set if the route was not computed by dagre. */
-  isSelfRouted?: true;
-  /** Set if the route goes around the boxes. Other self-routed lines may cross them. */
-  isAround?: true;
-  /** Set if there is no free position for the route's label. */
-  isCovered?: true;
 }
 
 export interface Drawing extends Extent {
-  size: Size;
-  /** The center of each box, by the ID of its party. */
-  nodes: Map<string, Point>;
+  nodes: Map<string, Area>;
+  frames: Map<string, Area>;
   routes: Map<string, Route>;
-  /** The frames around projects. */
-  groups: (Box & { title: string })[];
 }
 
-/** Returns the scale at which a drawing fills `FRAME`. */
-export function fitScale({ width, height }: Extent): number {
-  return Math.min(FRAME.width / width, FRAME.height / height);
+interface Island {
+  nodes: Node[];
+  links: Link[];
 }
 
-function grid(parties: readonly Party[], size: Size): Drawing {
-  const { width, height } = size.node;
-  const columns = Math.ceil(Math.sqrt(parties.length / 5));
-  const [dx, dy] = [width + GAP, height + PAD];
-  const at = (index: number): Point => ({
-    x: (index % columns) * dx + width / 2,
-    y: Math.floor(index / columns) * dy + height / 2,
-  });
-  const nodes = new Map(parties.map(({ id }, index) => [id, at(index)]));
-  const extent = { width: columns * dx - GAP, height: Math.ceil(parties.length / columns) * dy - PAD };
-  return { ...extent, size, nodes, routes: new Map(), groups: [] };
+/** A way to arrange an island. `align` is dagre's option, which puts a box at the height of its first or last neighbor. */
+interface Style {
+  columns: number;
+  align?: 'UL' | 'DR';
+}
+
+/** These are tried if an island is too tall for the window. */
+const STYLES: Style[] = [
+  { columns: 1, align: 'UL' },
+  { columns: 2 },
+  { columns: 2, align: 'DR' },
+  { columns: 3 },
+  { columns: 3, align: 'UL' },
+];
+/** The space for the map in a window of 1440 × 900. The real size is not used, so that resizing moves nothing. */
+const WINDOW = { width: 1400, height: 680 };
+const LABEL_HEIGHT = 26;
+/** The height of a frame's title, and the distance between a frame and its boxes. */
+const [TITLE, PAD] = [32, 12];
+const GAP = 28;
+/** The limit of lines up to which an island is tried in several styles. */
+const MAX_STYLED_LINKS = 40;
+
+/** Returns the scale at which a drawing fills `WINDOW`. */
+export const fitScale = ({ width, height }: Extent): number =>
+  Math.min(WINDOW.width / width, WINDOW.height / height);
+
+function grouped<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    if (!groups.has(key)) groups.set(key, []);
+    groups.get(key)!.push(item);
+  }
+  return groups;
+}
+
+function findIslands(nodes: readonly Node[], links: readonly Link[]): Island[] {
+  const parents = new Map<string, string>();
+  const root = (id: string): string => (parents.has(id) ? root(parents.get(id)!) : id);
+  const join = (a: string, b: string): unknown => root(a) !== root(b) && parents.set(root(a), root(b));
+  for (const { id, frame } of nodes) if (frame !== undefined) join(id, `\n${frame}`);
+  for (const { from, to } of links) join(from, to);
+  const linksOf = grouped(links, ({ from }) => root(from));
+  return [...grouped(nodes, ({ id }) => root(id))].map(([id, own]) => ({
+    nodes: own,
+    links: linksOf.get(id) ?? [],
+  }));
+}
+
+function around(areas: readonly Area[]): Area {
+  const [x, y] = [Math.min(...areas.map((each) => each.x)), Math.min(...areas.map((each) => each.y))];
+  const width = Math.max(...areas.map((each) => each.x + each.width)) - x;
+  return { x, y, width, height: Math.max(...areas.map((each) => each.y + each.height)) - y };
 }
 
 /**
- * Returns points from the side of one box to the side of another. The line is horizontal within each column, so that it
- * crosses no box.
+ * Builds dagre's graph. All links between two boxes are one "bundle", because dagre fails on some parallel edges. The
+ * boxes that are only servers are dealt into so many `columns`, or a proxy with 15 servers would yield one tall column.
  */
-function pointsBetweenBoxes(
-  [from, to]: [Point, Point],
-  stops: Point[],
-  widths: ReadonlyMap<number, number>,
-  node: Extent,
-): Point[] {
-  const sign = Math.sign(to.x - from.x);
-  const side = ({ x, y }: Point, toward: Point, direction: number): Point => ({
-    x: x + (direction * node.width) / 2,
-    y: y + Math.max(-node.height / 3, Math.min(node.height / 3, (toward.y - y) / 5)),
-  });
-  const level = stops.flatMap(({ x, y }) =>
-    [-sign, sign].map((end) => ({ x: x + (end * widths.get(x)!) / 2, y })),
-  );
-  return [side(from, stops[0] ?? to, sign), ...level, side(to, stops.at(-1) ?? from, -sign)];
+function buildGraph({ nodes }: Island, bundles: readonly Link[][], { columns, align }: Style): Graph {
+  const graph = new Graph({ compound: true });
+  // dagre leaves the sum of both distances around a frame, which must hold its title
+  const gaps = nodes.some(({ frame }) => frame) ? { nodesep: 22, edgesep: 22 } : { nodesep: 16, edgesep: 12 };
+  graph.setGraph({ rankdir: 'LR', ranksep: 40, ...gaps, ...(align && { align }) });
+  // dagre keeps names as keys of objects, where not every name is safe
+  for (const { id, width, height } of nodes) graph.setNode(`n${id}`, { width, height });
+  for (const [title, members] of grouped(nodes, ({ frame }) => frame ?? '')) {
+    if (title === '') continue;
+    graph.setNode(`f${title}`, {});
+    for (const { id } of members) graph.setParent(`n${id}`, `f${title}`);
+  }
+  const clients = new Set(bundles.map(([first]) => first!.from));
+  const leaves = nodes.filter(({ id, frame }) => !clients.has(id) && frame === undefined).map(({ id }) => id);
+  for (const bundle of bundles) {
+    const { from, to } = bundle[0]!;
+    graph.setEdge(`n${from}`, `n${to}`, {
+      width: Math.max(...bundle.map(({ labelWidth }) => labelWidth)),
+      height: bundle.length * LABEL_HEIGHT - 12,
+      labelpos: 'c',
+      lanes: bundle.length,
+      minlen: 1 + (Math.max(0, leaves.indexOf(to)) % columns),
+    });
+  }
+  return graph;
 }
 
-/** Lays out a graph with dagre, clients left of their servers. With `hasGroups`, each project gets a frame. */
-function layered(parties: readonly Party[], links: readonly Link[], hasGroups: boolean, size: Size): Drawing {
-  const { node, label, gap } = size;
-  const graph = new Graph({ compound: hasGroups, multigraph: true });
-  graph.setGraph({
-    rankdir: 'LR',
-    nodesep: gap.y + (hasGroups ? 4 : 0),
-    edgesep: hasGroups ? 22 : 4,
-    ranksep: gap.x,
-  });
-  // dagre keeps names as keys of objects, where not every name is safe
-  const keys = new Map(parties.map(({ id }, index) => [id, `n${index}`]));
-  const projects = hasGroups ? [...new Set(parties.flatMap((party) => frameTitle(party) ?? []))] : [];
-  for (const index of projects.keys()) graph.setNode(`g${index}`, {});
-  for (const party of parties) {
-    const [{ id }, project] = [party, frameTitle(party)];
-    graph.setNode(keys.get(id)!, { ...node });
-    if (hasGroups && project !== undefined) graph.setParent(keys.get(id)!, `g${projects.indexOf(project)}`);
-  }
-  const names = links.map(({ from, to }, index) => ({
-    v: keys.get(from.id)!,
-    w: keys.get(to.id)!,
-    name: `e${index}`,
-  }));
-  // external servers go further right than the services that their clients use
-  for (const [index, { to }] of links.entries())
-    graph.setEdge(names[index]!, {
-      ...label,
-      labelpos: 'c',
-      minlen: to.kind === 'outside' && hasGroups ? 2 : 1,
-    });
-  layout(graph);
-  const nodes = new Map([...keys].map(([id, key]) => [id, graph.node(key) as Point]));
-  const placed = names.map((name) => graph.edge(name) as Point & { points: Point[] });
-  const columns = new Map([
-    ...placed.map(({ x }) => [x, label.width * 0.7] as const),
-    ...[...nodes.values()].map(({ x }) => [x, node.width] as const),
-  ]);
-  const routes = links.map(({ id, from, to }, index): [string, Route] => {
-    const { points, x, y } = placed[index]!;
-    const stops = points.slice(1, -1).filter((point) => columns.has(point.x));
+/** Moves the ends of lines apart that meet at one side of a box, in the order in which they arrive. */
+function spreadEnds(links: readonly Link[], { nodes, routes }: Pick<Drawing, 'nodes' | 'routes'>): void {
+  const ends = links.flatMap(({ id, from, to }) => {
+    const { points } = routes.get(id)!;
     return [
-      id,
-      {
-        points: pointsBetweenBoxes([nodes.get(from.id)!, nodes.get(to.id)!], stops, columns, node),
-        label: { x, y },
-      },
+      { box: from, end: points[0]!, next: points[2]! },
+      { box: to, end: points.at(-1)!, next: points.at(-3)! },
     ];
   });
-  const groups = projects.map((title, index) => {
-    const { x, y, width, height } = graph.node(`g${index}`) as Box;
-    return { title, x: x - width / 2, y: y - height / 2 - 6, width, height: height + 2 };
-  });
-  const { width, height } = graph.graph() as Box;
-  return { width, height, size, nodes, routes: new Map(routes), groups };
-}
-
-/**
- * Lays out one drawing: with dagre if possible, and else as a grid without routes. With `hasGroups`, each project gets
- * a frame.
- */
-function draw(parties: readonly Party[], links: readonly Link[], hasGroups: boolean, size: Size): Drawing {
-  if (links.length > MAX_LINKS || (links.length === 0 && !hasGroups)) return grid(parties, size);
-  try {
-    return layered(parties, links, hasGroups, size);
-  } catch {
-    return grid(parties, size); // dagre fails on some graphs with parallel edges
+  for (const side of grouped(ends, ({ box, end }) => `${end.x} ${box}`).values()) {
+    const { y, height } = nodes.get(side[0]!.box)!;
+    const step = Math.min(14, (height - 12) / side.length);
+    side.sort((a, b) => a.next.y - b.next.y);
+    for (const [at, { end }] of side.entries()) end.y = y + height / 2 + (at - (side.length - 1) / 2) * step;
   }
+  // the second point leads the line straight out of its column
+  for (const { points } of routes.values())
+    [points[1]!.y, points.at(-2)!.y] = [points[0]!.y, points.at(-1)!.y];
 }
 
-/** A separate drawing with the title of its frame, usually that of one project. */
-type Part = [title: string, drawing: Drawing];
-
-/** Positions the parts within a width. Each gets the highest free position, and the leftmost of those. */
-function place(parts: readonly Part[], limit: number): Extent & { boxes: Box[] } {
-  const boxes: Box[] = [];
-  for (const [, part] of parts) {
-    const [width, height] = [part.width + 2 * PAD, part.height + TITLE + PAD];
-    const lefts = [0, ...new Set(boxes.map((box) => box.x + box.width + GAP))].filter(
-      (x) => x === 0 || x + width <= limit,
-    );
-    const places = lefts.map((x): Box => {
-      const above = boxes.filter((box) => box.x < x + width + GAP && x < box.x + box.width + GAP);
-      return { x, y: Math.max(0, ...above.map((box) => box.y + box.height + GAP)), width, height };
-    });
-    boxes.push(places.toSorted((a, b) => a.y - b.y || a.x - b.x)[0]!);
+/** Returns the routes of the bundles. A line is horizontal within each column, so that it crosses no box. */
+function findRoutes(graph: Graph, bundles: readonly Link[][], nodes: Drawing['nodes']): Drawing['routes'] {
+  const edgeOf = ([first]: Link[]): Placed => graph.edge(`n${first!.from}`, `n${first!.to}`);
+  const columns = new Map<number, number>();
+  const middles = [...nodes.values()].map(({ x, width }) => ({ x: x + width / 2, width }));
+  for (const { x, width } of [...middles, ...bundles.map(edgeOf)])
+    columns.set(Math.round(x), Math.max(width, columns.get(Math.round(x)) ?? 0));
+  const half = (x: number): number => (columns.get(Math.round(x)) ?? 0) / 2;
+  const routes = new Map<string, Route>();
+  for (const bundle of bundles) {
+    const edge = edgeOf(bundle);
+    const [from, to] = [nodes.get(bundle[0]!.from)!, nodes.get(bundle[0]!.to)!];
+    const sign = Math.sign(to.x - from.x);
+    const side = ({ x, width }: Area, toward: number): Point[] =>
+      [width / 2, half(x + width / 2)].map((reach) => ({ x: x + width / 2 + toward * reach, y: 0 }));
+    for (const [at, link] of bundle.entries()) {
+      const lane = at - (bundle.length - 1) / 2;
+      const stops = edge.points.slice(1, -1).flatMap(({ x, y }) => {
+        const offset = lane * (x === edge.x ? LABEL_HEIGHT : 5);
+        return [-sign, sign].map((end) => ({ x: x + end * half(x), y: y + offset }));
+      });
+      const points = [...side(from, sign), ...stops, ...side(to, -sign).reverse()];
+      if (link.from !== bundle[0]!.from) points.reverse();
+      routes.set(link.id, { points, label: { x: edge.x, y: edge.y + lane * LABEL_HEIGHT } });
+    }
   }
-  const width = Math.max(1, ...boxes.map((box) => box.x + box.width));
-  return { boxes, width, height: Math.max(1, ...boxes.map((box) => box.y + box.height)) };
+  return routes;
 }
 
-/** Arranges drawings so that they fill the window best, each in a box with its title. */
-function pack(parts: readonly Part[], size: Size): Drawing {
-  const area = parts.reduce((sum, [, { width, height }]) => sum + (width + 2 * GAP) * (height + 2 * GAP), 0);
-  const tries = [1, 1.2, 1.4, 1.55, 1.7, 1.85, 2, 2.3, 2.6].map((factor) =>
-    place(parts, Math.sqrt(area) * factor),
+/** Joins drawings, each moved by its offset. The result's top left corner is that of the offsets' coordinates. */
+function merge(placed: readonly [Drawing, Point][], extent: Extent): Drawing {
+  const whole: Drawing = { ...extent, nodes: new Map(), frames: new Map(), routes: new Map() };
+  for (const [{ nodes, frames, routes }, by] of placed) {
+    const move = <T extends Point>(each: T): T => ({ ...each, x: each.x + by.x, y: each.y + by.y });
+    for (const [id, area] of nodes) whole.nodes.set(id, move(area));
+    for (const [title, area] of frames) whole.frames.set(title, move(area));
+    for (const [id, { points, label }] of routes)
+      whole.routes.set(id, { points: points.map(move), label: move(label) });
+  }
+  return whole;
+}
+
+function drawInStyle(island: Island, style: Style): Drawing {
+  const bundles = [...grouped(island.links, ({ from, to }) => [from, to].sort().join('\n')).values()];
+  const graph = buildGraph(island, bundles, style);
+  layout(graph);
+  if (island.nodes.some(({ frame }) => frame)) untangle(graph);
+  widenGaps(graph);
+  const nodes = new Map<string, Area>();
+  for (const { id, width, height } of island.nodes) {
+    const { x, y } = graph.node(`n${id}`) as Point;
+    nodes.set(id, { x: x - width / 2, y: y - height / 2, width, height });
+  }
+  const frames = new Map<string, Area>();
+  for (const [title, members] of grouped(island.nodes, ({ frame }) => frame ?? '')) {
+    if (title === '') continue;
+    const { x, y, width, height } = around(members.map(({ id }) => nodes.get(id)!));
+    frames.set(title, { x: x - PAD, y: y - TITLE, width: width + 2 * PAD, height: height + TITLE + PAD });
+  }
+  const routes = findRoutes(graph, bundles, nodes);
+  spreadEnds(island.links, { nodes, routes });
+  const labels = [...routes.values()].flatMap(({ points }) =>
+    points.map(({ x, y }) => ({ x, y: y - LABEL_HEIGHT / 2, width: 0, height: LABEL_HEIGHT })),
   );
-  const { boxes, width, height } = tries.toSorted((a, b) => fitScale(b) - fitScale(a))[0]!;
-  const all: Drawing = { width, height, size, nodes: new Map(), routes: new Map(), groups: [] };
-  for (const [index, [title, part]] of parts.entries()) {
-    const box = boxes[index]!;
-    const moved = ({ x, y }: Point): Point => ({ x: x + box.x + PAD, y: y + box.y + TITLE });
-    for (const [id, point] of part.nodes) all.nodes.set(id, moved(point));
-    for (const [id, { points, label }] of part.routes)
-      all.routes.set(id, { points: points.map(moved), label: moved(label) });
-    if (title !== FOLDED) all.groups.push({ title, ...box });
-  }
-  return all;
+  const { x, y, ...extent } = around([...nodes.values(), ...frames.values(), ...labels]);
+  return merge(
+    [
+      [
+        { ...extent, nodes, frames, routes },
+        { x: -x, y: -y },
+      ],
+    ],
+    extent,
+  );
 }
 
-/** Returns a point of the curve that `svgPath` draws between two points; `share` is from 0 to 1. */
-function along(start: Point, end: Point, share: number): Point {
-  const x = share * (1.5 - 1.5 * share + share ** 2);
-  const y = share ** 2 * (3 - 2 * share);
-  return { x: start.x + (end.x - start.x) * x, y: start.y + (end.y - start.y) * y };
+const largest = (drawings: Drawing[]): Drawing =>
+  drawings.reduce((best, each) => (Math.min(1, fitScale(each)) > fitScale(best) * 1.02 ? each : best));
+
+function drawIsland(island: Island): Drawing {
+  const plain = drawInStyle(island, { columns: 1 });
+  // frames make dagre several times slower
+  const isSlow = island.links.length > MAX_STYLED_LINKS || plain.frames.size > 0;
+  if (plain.height <= WINDOW.height || isSlow) return plain;
+  return largest([plain, ...STYLES.map((style) => drawInStyle(island, style))]);
+}
+
+/** Returns the areas that the boxes, frames and lines of a drawing cover. */
+function coveredAreas({ nodes, frames, routes }: Drawing): Area[] {
+  const stretches = [...routes.values()].flatMap(({ points }) =>
+    points
+      .slice(1)
+      .map((point, at) => around([point, points[at]!].map((end) => ({ ...end, width: 0, height: 0 })))),
+  );
+  return [...nodes.values(), ...frames.values(), ...stretches];
 }
 
 /**
- * The positions to try for a label, as fractions of the line. Those near the server come first, because the port is the
- * server's.
+ * Puts each drawing at the highest, and then leftmost, free place within a width. The first one is the largest, and the
+ * others may fill its empty lower corners.
  */
-const LABEL_FRACTIONS = Array.from({ length: 19 }, (_, index) =>
-  index < 17 ? 0.85 - index * 0.05 : index * 0.05 + 0.05,
-);
-
-/** Returns a direct curve between two boxes. `bend` shifts it, to keep edges between the same boxes apart. */
-function directRoute(
-  [from, to]: [Point, Point],
-  bend: number,
-  { node, label }: Size,
-  isFree: (at: Point) => boolean,
-): Route {
-  const isColumn = Math.abs(to.x - from.x) < node.width;
-  const side = (isColumn ? 1 : Math.sign(to.x - from.x)) * (node.width / 2);
-  const start = { x: from.x + side, y: from.y + bend };
-  const end = { x: isColumn ? to.x + side : to.x - side, y: to.y + bend };
-  const turn = { x: Math.max(start.x, end.x) + label.width * 0.7, y: (start.y + end.y) / 2 + bend };
-  const points = isColumn ? [start, turn, end] : [start, end];
-  const places = isColumn
-    ? [turn, ...LABEL_FRACTIONS.map((share) => along(turn, end, share))]
-    : LABEL_FRACTIONS.map((share) => along(start, end, share));
-  const free = places.find(isFree);
-  return {
-    points,
-    label: free ?? (isColumn ? turn : along(start, end, 0.5)),
-    isSelfRouted: true,
-    ...(free === undefined && { isCovered: true }),
-  };
+function pack(drawings: readonly Drawing[], width: number): Drawing {
+  const taken: Area[] = [];
+  const placed = drawings.map((drawing): [Drawing, Point] => {
+    const places = [0, ...new Set(taken.map((each) => each.x + each.width + GAP))]
+      .filter((x) => x === 0 || x + drawing.width <= width)
+      .map((x) => {
+        const above = taken.filter(
+          (each) => each.x < x + drawing.width + GAP && x < each.x + each.width + GAP,
+        );
+        return { x, y: Math.max(0, ...above.map((each) => each.y + each.height + GAP)) };
+      });
+    const place = places.sort((a, b) => a.y - b.y || a.x - b.x)[0]!;
+    taken.push(
+      ...(taken.length === 0
+        ? coveredAreas(drawing)
+        : [{ ...place, width: drawing.width, height: drawing.height }]),
+    );
+    return [drawing, place];
+  });
+  const whole = around(placed.map(([drawing, place]) => ({ ...drawing, ...place })));
+  return merge(placed, { width: whole.width, height: whole.height });
 }
 
-/** Returns a route through the router's points. Its label is near the server, but leaves room for the arrow. */
-function routeAround(points: Point[], isFree: (at: Point) => boolean): Route {
-  const free = points.slice(2, -3).findLast(isFree);
-  const label = free ?? points[points.length >> 1]!;
-  return {
-    points,
-    label,
-    isSelfRouted: true,
-    isAround: true,
-    ...(free === undefined && { isCovered: true }),
-  };
-}
-
-function createRouter(drawing: Drawing, boxes: Area[], texts: Area[]): Router {
-  const router = new Router(drawing, boxes);
-  for (const text of texts) router.avoidText(text);
-  for (const { points } of drawing.routes.values()) router.avoidLine(points);
-  for (const { x, y, width, height } of drawing.groups) {
-    const [right, bottom] = [x + width, y + height];
-    router.avoidLine([
-      { x, y },
-      { x: right, y },
-      { x: right, y: bottom },
-      { x, y: bottom },
-      { x, y },
-    ]);
-  }
-  return router;
-}
-
-/** Returns the end of a link's ID, which is a space and the outcome, as in " allowed" (model/fold.ts). */
-const linkOutcome = ({ id }: Link): string => id.slice(id.lastIndexOf(' '));
-const isAllowed = (link: Link): number => Number(linkOutcome(link) === ' allowed');
-
-/** Returns a link's bundle. Lines with the same outcome may merge if they have the same client, or the same server. */
-function bundleKey(link: Link, links: readonly Link[]): string {
-  const sharing = (end: 'from' | 'to'): number =>
-    links.filter((other) => other[end].id === link[end].id).length;
-  const end = sharing('to') > sharing('from') ? 'to' : 'from';
-  return `${end} ${link[end].id}${linkOutcome(link)}`;
-}
-
-/** Routes the links that dagre has not routed. Denials come first, so that their labels get the free positions. */
-function routeRemainingLinks(drawing: Drawing, all: readonly Link[]): void {
-  const { nodes, routes, size, groups, width, height } = drawing;
-  const { node, label } = size;
-  const links = all.filter(({ id }) => !routes.has(id)).toSorted((a, b) => isAllowed(a) - isAllowed(b));
-  const boxes = [...nodes.values()].map(({ x, y }) => ({ x, y, ...node }));
-  const texts = [
-    ...[...routes.values()].map((route) => ({ ...route.label, ...label })),
-    ...groups.map(({ x, y }) => ({ x: x + 50, y: y + 14, width: 80, height: 16 })),
-  ];
-  const isApart = (box: Area, { x, y }: Point): boolean =>
-    Math.abs(box.x - x) * 2 >= box.width + label.width ||
-    Math.abs(box.y - y) * 2 >= box.height + label.height;
-  const isFree = (at: Point): boolean =>
-    boxes.every((box) => isApart(box, at)) && texts.every((text) => isApart(text, at));
-  let searchesLeft = Math.floor((MAX_SEARCH * CELL ** 2) / (width * height));
-  const router = searchesLeft > 0 && links.length > 0 ? createRouter(drawing, boxes, texts) : undefined;
-  for (const link of links) {
-    const [from, to] = [nodes.get(link.from.id)!, nodes.get(link.to.id)!];
-    const way =
-      searchesLeft-- > 0
-        ? router?.find({ ...from, ...node }, { ...to, ...node }, bundleKey(link, links))
-        : undefined;
-    const route =
-      way === undefined
-        ? directRoute([from, to], isAllowed(link) ? 0 : 8, size, isFree)
-        : routeAround(way, isFree);
-    routes.set(link.id, route);
-    if (route.isCovered) continue;
-    texts.push({ ...route.label, ...label });
-    router?.avoidText(texts.at(-1)!);
-  }
-}
-
-const partyPart = (party: Party): string => (party.kind === 'fold' ? FOLDED : partyGroup(party));
-
-const byTitle = (a: string, b: string): number =>
-  [FOLDED, ...OTHERS].indexOf(a) - [FOLDED, ...OTHERS].indexOf(b) ||
-  a.localeCompare(b, 'en', { numeric: true });
-
-/** Computes the drawing of a map, and caches it as long as the parties and links stay the same. */
 export class Layout {
-  #last: { key: string; drawing: Drawing } | undefined;
-  /** The drawings of single projects from the last layout, so that unchanged ones are not computed again. */
-  #parts = new Map<string, Drawing>();
+  #islands = new Map<string, Drawing>();
+  #last: { key: string; drawing: Drawing | undefined } | undefined;
 
-  of(parties: readonly Party[], links: readonly Link[]): Drawing {
-    const key = layoutKey(parties, links);
-    if (this.#last?.key !== key) {
-      const drawing = this.#draw(
-        parties,
-        links.filter(({ from, to }) => from.id !== to.id),
-      );
-      routeRemainingLinks(drawing, links);
-      this.#last = { key, drawing };
+  /** Returns the same object as long as the input is the same. Returns undefined if dagre fails on the graph. */
+  of(nodes: readonly Node[], links: readonly Link[]): Drawing | undefined {
+    const key = JSON.stringify([nodes, links]);
+    if (this.#last?.key === key) return this.#last.drawing;
+    this.#last = { key, drawing: undefined };
+    try {
+      this.#last.drawing = this.#draw(findIslands(nodes, links));
+    } catch (error) {
+      reportError(error);
     }
     return this.#last.drawing;
   }
 
-  /** Returns the first kind of drawing that is readable, or else the one that can be shown largest. */
-  #draw(parties: readonly Party[], links: readonly Link[]): Drawing {
-    const busy = new Set(links.flatMap(({ from, to }) => [from.id, to.id]));
-    const isSmall =
-      parties.length <= ONE_DRAWING.parties &&
-      links.length <= ONE_DRAWING.links &&
-      parties.length - busy.size <= ONE_DRAWING.idle;
-    const triesOneDrawing = isSmall && links.length > 0;
-    const before = this.#parts;
-    this.#parts = new Map();
-    let best: Drawing | undefined;
-    // a single drawing is slow, so try it with small boxes only if they can make it readable: they gain less than 50%
-    const isAlmostReadable = (): boolean => triesOneDrawing && fitScale(best!) * 1.5 >= READABLE;
-    const attempts = [
-      () => (triesOneDrawing ? draw(parties, links, true, ROOMY) : undefined),
-      () =>
-        triesOneDrawing || parties.length > ONE_DRAWING.parties
-          ? undefined
-          : this.#byGroup(parties, links, ROOMY, before),
-      () => (isAlmostReadable() ? draw(parties, links, true, COMPACT) : undefined),
-      () => this.#byGroup(parties, links, COMPACT, before),
-    ];
-    for (const kind of attempts) {
-      const drawing = kind();
-      if (drawing !== undefined && (best === undefined || fitScale(drawing) > fitScale(best))) best = drawing;
-      if (best !== undefined && fitScale(best) >= READABLE) break;
-    }
-    return best!;
-  }
-
-  /** Draws each project by itself and packs the drawings. `before` has the drawings that can be reused. */
-  #byGroup(
-    parties: readonly Party[],
-    links: readonly Link[],
-    size: Size,
-    before: Map<string, Drawing>,
-  ): Drawing {
-    const part = (members: Party[], inner: Link[]): Drawing => {
-      const key = `${size.isCompact} ${layoutKey(members, inner)}`;
-      return this.#parts.set(key, before.get(key) ?? draw(members, inner, false, size)).get(key)!;
-    };
-    const parts = [...new Set(parties.map(partyPart))].toSorted(byTitle).flatMap((title): Part[] => {
-      const members = parties.filter((party) => partyPart(party) === title);
-      const inner = links.filter(({ from, to }) => partyPart(from) === title && partyPart(to) === title);
-      const linked = new Set(inner.flatMap(({ from, to }) => [from.id, to.id]));
-      const idle = members.filter(({ id }) => !linked.has(id));
-      if (inner.length === 0 || idle.length <= MAX_IDLE) return [[title, part(members, inner)]];
-      const others = members.filter(({ id }) => linked.has(id));
-      return [
-        [title, part(others, inner)],
-        [title, part(idle, [])],
-      ];
-    });
-    return pack(parts, size);
+  #draw(islands: readonly Island[]): Drawing {
+    const known = this.#islands;
+    this.#islands = new Map();
+    const drawings = islands
+      .toSorted((a, b) => b.nodes.length - a.nodes.length)
+      .map((island) => {
+        const key = JSON.stringify(island);
+        const drawing = known.get(key) ?? drawIsland(island);
+        this.#islands.set(key, drawing);
+        return drawing;
+      });
+    return largest([1, 1.2, 1.6].map((factor) => pack(drawings, WINDOW.width * factor)));
   }
 }
 
-function layoutKey(parties: readonly Party[], links: readonly Link[]): string {
-  return [...parties, ...links].map(({ id }) => id).join('\n');
-}
-
-/** Returns the SVG path of a route. A curve is horizontal at each of its points. */
-export function svgPath({ points, isAround }: Route): string {
-  if (isAround) return pathAround(points);
-  const steps = points.map(({ x, y }, index) => {
-    const before = points[index - 1];
-    if (before === undefined) return `M${x} ${y}`;
-    const middle = (before.x + x) / 2;
-    return `C${middle} ${before.y} ${middle} ${y} ${x} ${y}`;
+/** Returns the `d` of an SVG path that joins the points with curves. */
+export function svgPath({ points }: Route): string {
+  const curves = points.slice(1).map(({ x, y }, at) => {
+    const [last, middle] = [points[at]!, (points[at]!.x + x) / 2];
+    return last.x === x && last.y === y ? '' : `C${middle} ${last.y} ${middle} ${y} ${x} ${y}`;
   });
-  return steps.join('');
+  return `M${points[0]!.x} ${points[0]!.y}${curves.join('')}`;
 }

@@ -6,13 +6,18 @@
  * flows explain the verdict. Open connections keep it on the map while it is idle.
  */
 import type { api } from '../../base/core/index.ts';
+import { type AllowedSince, requestKey } from './allowed-since.ts';
 import { DNS_PORT, type Outcome, flowOutcome, flowPortText, portText, requestText } from './flow-text.ts';
+import { keep } from './keep.ts';
 import type { Party } from './party.ts';
 import { atLeast, connectionTrouble, sumTotals, type Totals, troubleText } from './totals.ts';
 
 /** The number of flows that an edge keeps for its table, and of decisions that it keeps for their explanation. */
 const MAX_ROWS = 20;
 const MAX_CASES = 12;
+
+/** An outcome, or `lifted` for a denial that has been allowed since (allowed-since.ts). */
+export type Standing = Outcome | 'lifted';
 
 export interface Link {
   from: Party;
@@ -41,31 +46,20 @@ export interface Summary {
   isTroubleOfRequests: boolean;
 }
 
-/** Sets a key as the newest one. If there are too many, it removes the oldest and returns its value. */
-export function keep<T>(map: Map<string, T>, key: string, value: T, limit: number): T | undefined {
-  map.delete(key);
-  map.set(key, value);
-  if (map.size <= limit) return undefined;
-  const [oldest, removed] = map.entries().next().value!;
-  map.delete(oldest);
-  return removed;
-}
-
 /** Returns the text for an edge's port, as `flowPortText` does for a flow. */
 export function portOfEdge({ port, protocol, flows = [] }: api.Edge): string {
   if (port === DNS_PORT && flows.some((flow) => flowPortText(flow) === 'DNS')) return 'DNS';
   return port === undefined ? protocol || 'other' : portText(port, protocol);
 }
 
-/**
- * Returns the key of a history edge. It includes the server, because one line of the map, that to "other sites", can stand
- * for several servers.
- */
-const edgeKey = ({ server, port, protocol }: api.Edge): string => `${server.name} ${port} ${protocol}`;
+const edgeKey = ({ port, protocol }: api.Edge): string => `${port} ${protocol}`;
 
 /** Returns the key of a "case": flows with the same key have the same explanation, so only the newest is shown. */
 function flowCase(flow: api.Flow): string {
-  const request = flowOutcome(flow) === 'allowed' ? '' : `${flow.reasonCode} ${requestText(flow)}`;
+  const request =
+    flowOutcome(flow) === 'allowed'
+      ? ''
+      : `${flow.reasonCode} ${requestText(flow)} ${JSON.stringify(requestKey(flow))}`;
   return `${flowPortText(flow)} ${flow.direction} ${request}`;
 }
 
@@ -87,9 +81,12 @@ export class Edge {
   readonly #cases = new Map<string, api.Flow>();
   readonly #totals = new Map<string, api.Edge>();
   readonly #recent = new Map<string, api.Edge>();
+  readonly #allowedSince: AllowedSince;
   #summary: Summary | undefined;
+  #sortedCases: Map<string, api.Flow> | undefined;
 
-  constructor(id: string, { from, to, outcome }: Link) {
+  constructor(id: string, { from, to, outcome }: Link, allowedSince: AllowedSince) {
+    this.#allowedSince = allowedSince;
     this.id = id;
     this.from = from;
     this.to = to;
@@ -113,6 +110,19 @@ export class Edge {
     return (this.#summary ??= this.#summarize());
   }
 
+  /** Its outcome, or `lifted` if all its denials are known, and each has been allowed since. */
+  get standing(): Standing {
+    // the cases have only the newest of the outside clients
+    if (this.outcome === 'allowed' || this.from.kind === 'outside') return this.outcome;
+    const flows = [...this.cases.values()];
+    const isLifted =
+      flows.length > 0 &&
+      flows.length < MAX_CASES &&
+      flows.every((flow) => this.#allowedSince.proof(flow)) &&
+      this.summary.ports.every((port) => flows.some((flow) => flowPortText(flow) === port));
+    return isLifted ? 'lifted' : this.outcome;
+  }
+
   /** The history's edges of the chosen period, one for each port. */
   get parts(): api.Edge[] {
     return [...this.#totals.values()];
@@ -120,6 +130,10 @@ export class Edge {
 
   /** The newest flow for each decision: port, direction and, if it was not allowed, reason and request. */
   get cases(): Map<string, api.Flow> {
+    return (this.#sortedCases ??= this.#sortCases());
+  }
+
+  #sortCases(): Map<string, api.Flow> {
     const samples = [...this.#totals.values(), ...this.#recent.values()].flatMap(({ flows = [] }) => flows);
     const found = new Map<string, api.Flow>();
     for (const flow of [...samples, ...this.#cases.values()].sort((a, b) => (a.time < b.time ? -1 : 1)))
@@ -130,17 +144,17 @@ export class Edge {
   addRow(row: Row): void {
     if (this.rows.push(row) > MAX_ROWS) this.rows.shift();
     keep(this.#cases, flowCase(row.flow), row.flow, MAX_CASES);
-    this.#summary = undefined;
+    this.#changed();
   }
 
   addOpen(port: string): void {
     this.openPorts.add(port);
-    this.#summary = undefined;
+    this.#changed();
   }
 
   addTotals(part: api.Edge): void {
     this.#totals.set(edgeKey(part), part);
-    this.#summary = undefined;
+    this.#changed();
   }
 
   /** Adds a history edge of the last minute. It also raises the totals, which are read less often. */
@@ -153,9 +167,14 @@ export class Edge {
     const kept = { flows: this.#cases, open: this.openPorts, totals: this.#totals, recent: this.#recent }[
       what
     ];
-    if (kept.size > 0) this.#summary = undefined;
+    if (kept.size > 0) this.#changed();
     kept.clear();
     if (what === 'flows') this.rows = [];
+  }
+
+  #changed(): void {
+    this.#summary = undefined;
+    this.#sortedCases = undefined;
   }
 
   #summarize(): Summary {

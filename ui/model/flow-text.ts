@@ -3,8 +3,17 @@
  * ui` shows.
  */
 // past the index: the index needs Node.js
-import { isSpecificReason } from '../../base/core/drop-reasons.ts';
+import {
+  DROP_AUTH_REQUIRED,
+  DROP_DNS_NAME,
+  DROP_HOST_POLICY_DENIED,
+  DROP_HOST_POLICY_DENY,
+  DROP_POLICY_DENIED,
+  DROP_POLICY_DENY,
+  isSpecificReason,
+} from '../../base/core/drop-reasons.ts';
 import type { api } from '../../base/core/index.ts';
+import { lacksRule } from '../../policy/advice/allowance.ts';
 import { refusedName } from '../../policy/advice/peers.ts';
 
 export const DNS_PORT = 53;
@@ -15,6 +24,24 @@ export type Outcome = 'allowed' | 'denied' | 'audited';
 export function flowOutcome({ verdict }: api.Flow): Outcome {
   if (verdict === 'audited') return verdict;
   return verdict === 'dropped' || verdict === 'denied' ? 'denied' : 'allowed';
+}
+
+const POLICY_REASONS = new Set([
+  DROP_POLICY_DENIED,
+  DROP_POLICY_DENY,
+  DROP_AUTH_REQUIRED,
+  DROP_DNS_NAME,
+  DROP_HOST_POLICY_DENIED,
+  DROP_HOST_POLICY_DENY,
+]);
+
+/** Whether rules have denied or audited a flow, and not a fault such as a malformed packet or request. */
+export function isPolicyDenial(flow: api.Flow): boolean {
+  return (
+    POLICY_REASONS.has(flow.reasonCode) &&
+    flowOutcome(flow) !== 'allowed' &&
+    (!hasProxyReason(flow) || lacksRule(flow))
+  );
 }
 
 export function portText(port: number, protocol: string): string {

@@ -1,44 +1,45 @@
 /**
  * Keeps a large map in `weir ui` readable by "folding": all members of a group, such as a Compose project, are drawn as
- * one box. The user can fold a group, and large ones are folded automatically. An edge is the traffic from a client to
- * a server (edge.ts). Edges that connect the same two boxes after folding, with the same outcome, are drawn as one
- * line, a "wire".
+ * one box. A map with many boxes starts with all groups folded, and the user opens them. An edge is the traffic from a
+ * client to a server (edge.ts). Edges that connect the same two boxes after folding, with the same verdict, are drawn as
+ * one line, a "wire".
+ *
+ * External servers ("sites") get neither a box nor a line. The box of their client lists them (box-rows.ts).
  */
-import type { Outcome } from './flow-text.ts';
+import type { Edge, Standing } from './edge.ts';
 import type { Graph } from './graph.ts';
 import { type Party, frameTitle } from './party.ts';
-import type { Edge } from './edge.ts';
 
-/** The number of boxes above which groups are folded automatically. With more, names are too small to read. */
-const MAX_BOXES = 40;
-/** Smaller groups are folded only on request. */
-const MIN_MEMBERS = { project: 2, other: 13 };
+/** The number of boxes above which groups start folded. */
+const MAX_BOXES = 10;
+/** Containers without a project, and hosts, are a group only from this number on. */
+const MIN_LOOSE = 5;
 
-/** The titles of the groups that are no project: containers without one, and hosts and external servers. */
-export const OTHERS = ['No project', 'Outside'];
-
-/** A line of the map: one edge, or all those between two boxes of which one is folded. */
+/** One edge, or several that are shown as one. */
 export interface Wire {
   id: string;
   from: Party;
   to: Party;
-  outcome: Outcome;
+  standing: Standing;
   edges: Edge[];
 }
 
-export interface Fold {
-  members: number;
+export interface Box {
+  /** A party of the kind `fold` stands for a folded group. */
+  party: Party;
+  /** The title of the open group whose frame is around it. */
+  frame: string | undefined;
+  /** The parties that it stands for. */
+  members: Party[];
+  /** The edges from its members to sites. */
+  sites: Edge[];
   /** The edges between its members. */
-  edges: Edge[];
-  /** The number of denied edges between its members. */
-  denied: number;
+  inner: Edge[];
 }
 
 export interface Folded {
-  parties: Party[];
+  boxes: Box[];
   wires: Wire[];
-  /** The folded groups, by the ID of their box. */
-  folds: Map<string, Fold>;
 }
 
 /** The titles of the groups that the user has folded or unfolded. */
@@ -47,54 +48,61 @@ export interface FoldChoices {
   unfolded: readonly string[];
 }
 
-/** Returns the title of the group with which a party is folded. */
-export function partyGroup(party: Party): string {
-  return frameTitle(party) ?? OTHERS[party.kind === 'outside' || party.kind === 'host' ? 1 : 0]!;
-}
+export const foldId = (title: string): string => `fold:${title}`;
 
-/** Returns the groups to fold: those that the user has chosen, and large ones if the map has too many boxes. */
-function foldedTitles(parties: readonly Party[], { folded, unfolded }: FoldChoices): Set<string> {
-  const sizes = new Map<string, number>();
-  for (const title of parties.map(partyGroup)) sizes.set(title, (sizes.get(title) ?? 0) + 1);
-  const boxesNotOutside = parties.length - (sizes.get(OTHERS[1]!) ?? 0);
-  const isCrowded = (title: string): boolean =>
-    (title === OTHERS[1] ? parties.length : boxesNotOutside) > MAX_BOXES;
-  const isLarge = (title: string): boolean =>
-    sizes.get(title)! >= MIN_MEMBERS[OTHERS.includes(title) ? 'other' : 'project'];
-  // do not fold the only project: a map of one box shows nothing
-  const hasSeveral = [...sizes.keys()].filter((title) => title !== OTHERS[1]).length > 1;
-  const automatic = [...sizes.keys()].filter(
-    (title) =>
-      (hasSeveral || title === OTHERS[1]) && isCrowded(title) && isLarge(title) && !unfolded.includes(title),
-  );
-  return new Set([...folded, ...automatic]);
-}
-
-export function fold({ parties, edges }: Graph, choices: FoldChoices): Folded {
-  const titles = foldedTitles(parties, choices);
-  const boxOf = (party: Party): Party => {
-    const name = partyGroup(party);
-    return titles.has(name) ? { id: `fold:${name}`, kind: 'fold', name } : party;
-  };
-  const boxes = parties.map(boxOf);
-  const folds = new Map<string, Fold>();
-  for (const { id, kind } of boxes)
-    if (kind === 'fold') folds.set(id, { members: (folds.get(id)?.members ?? 0) + 1, edges: [], denied: 0 });
+/** Joins edges into wires. `endsOf` returns the ends that are shown for an edge. */
+export function joinEdges(edges: readonly Edge[], endsOf: (edge: Edge) => [Party, Party]): Wire[] {
   const wires = new Map<string, Wire>();
   for (const edge of edges) {
-    const [from, to, { outcome }] = [boxOf(edge.from), boxOf(edge.to), edge];
-    if (from.kind === 'fold' && from.id === to.id) {
-      folds.get(from.id)!.edges.push(edge);
-      if (outcome === 'denied') folds.get(from.id)!.denied++;
-      continue;
-    }
-    const id = `${from.id} ${to.id} ${outcome}`;
-    if (!wires.has(id)) wires.set(id, { id, from, to, outcome, edges: [] });
+    const [[from, to], { standing }] = [endsOf(edge), edge];
+    const id = `${from.id} ${to.id} ${standing}`;
+    if (!wires.has(id)) wires.set(id, { id, from, to, standing, edges: [] });
     wires.get(id)!.edges.push(edge);
   }
-  return {
-    parties: [...new Map(boxes.map((box) => [box.id, box])).values()],
-    wires: [...wires.values()],
-    folds,
-  };
+  return [...wires.values()];
+}
+
+/** Returns the title of each party's group by the party's ID. A party that is alone has no group. */
+function groupTitles(parties: readonly Party[]): Map<string, string> {
+  const groups = new Map<string, Party[]>();
+  for (const party of parties.filter(({ kind }) => kind !== 'outside')) {
+    const title = frameTitle(party) ?? (party.kind === 'host' ? 'Hosts' : 'No project');
+    if (!groups.has(title)) groups.set(title, []);
+    groups.get(title)!.push(party);
+  }
+  return new Map(
+    [...groups]
+      .filter(([, members]) => members.length >= (frameTitle(members[0]!) === undefined ? MIN_LOOSE : 2))
+      .flatMap(([title, members]) => members.map(({ id }) => [id, title])),
+  );
+}
+
+export function fold({ parties, edges }: Graph, { folded, unfolded }: FoldChoices): Folded {
+  const clients = new Set(edges.map(({ from }) => from.id));
+  const drawn = parties.filter(({ id, kind }) => kind !== 'outside' || clients.has(id));
+  const titles = groupTitles(drawn);
+  // the only group stays open, because a map of one box shows nothing
+  const isCrowded = drawn.length > MAX_BOXES && new Set(titles.values()).size > 1;
+  const isFolded = (title: string): boolean =>
+    folded.includes(title) || (isCrowded && !unfolded.includes(title));
+  const boxes = new Map<string, Box>();
+  const boxOf = new Map<string, Box>();
+  for (const member of drawn) {
+    const title = titles.get(member.id);
+    const party: Party =
+      title !== undefined && isFolded(title) ? { id: foldId(title), kind: 'fold', name: title } : member;
+    const frame = party === member ? title : undefined;
+    const box = boxes.get(party.id) ?? { party, frame, members: [], sites: [], inner: [] };
+    box.members.push(member);
+    boxes.set(party.id, box);
+    boxOf.set(member.id, box);
+  }
+  const between: Edge[] = [];
+  for (const edge of edges) {
+    const box = boxOf.get(edge.from.id)!;
+    if (edge.to.kind === 'outside') box.sites.push(edge);
+    else (box === boxOf.get(edge.to.id) ? box.inner : between).push(edge);
+  }
+  const wires = joinEdges(between, ({ from, to }) => [boxOf.get(from.id)!.party, boxOf.get(to.id)!.party]);
+  return { boxes: [...boxes.values()], wires };
 }

@@ -65,8 +65,9 @@ export function buildGraph(
     (edge) => edge.hasTotals || edge.isOpen || edge.summary.lastMs >= filter.sinceMs,
   );
   const found = recent.filter(
-    ({ from, to, outcome }) =>
-      (matches(from) || matches(to)) && !(filter.onlyDenied && outcome === 'allowed'),
+    ({ from, to, standing }) =>
+      (matches(from) || matches(to)) &&
+      !(filter.onlyDenied && (standing === 'allowed' || standing === 'lifted')),
   );
   const edges = found.filter(({ from, to }) => isShown(from) && isShown(to));
   const endsOf = (list: Edge[]): Party[] => list.flatMap(({ from, to }) => [from, to]);

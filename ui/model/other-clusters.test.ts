@@ -2,9 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { adviceFor, explainDecisions } from './advice.ts';
-import { partyGroup } from './fold.ts';
 import { openLinks } from './open-links.ts';
-import { partyTitle } from './party.ts';
+import { frameTitle, partyTitle } from './party.ts';
 import { allowed, container, denied, part, service } from './sample.test-support.ts';
 import { Traffic } from './traffic.ts';
 
@@ -23,7 +22,7 @@ test('the flows, history and open connections of a service in another cluster sh
   assert.deepEqual(
     [...traffic.edges.values()].map(({ to, hasTotals, isOpen }) => [
       partyTitle(to),
-      partyGroup(to),
+      frameTitle(to),
       hasTotals,
       isOpen,
     ]),

@@ -1,8 +1,8 @@
 /**
  * Applies the user's filters to the table in the view "Flows" of `weir ui`: words for client, server or any field, and
- * a verdict, type and port. A "row" is one flow, the record of a connection, drop or request, with its client and
- * server (edge.ts). Its searchable texts are cached, because thousands of rows are filtered at each redraw.
+ * a verdict, type and port. A row is a connection with its flows (connection-rows.ts). The searchable texts of flows are cached, because thousands of rows are filtered at each redraw.
  */
+import { type ConnectionRow, lookedUpName } from './connection-rows.ts';
 import { detailText, ruleName } from './flow-text.ts';
 import { partyTitle } from './party.ts';
 import type { Row } from './edge.ts';
@@ -17,7 +17,13 @@ function rowTexts(row: Row): Texts {
   const { source, destination, node, protocol, ruleLabels } = row.flow;
   const joined = (...parts: unknown[]): string => parts.join(' ').toLowerCase();
   const from = joined(partyTitle(row.from), source.containerName, source.ip, source.process?.command);
-  const to = joined(partyTitle(row.to), destination.containerName, destination.ip, destination.serviceName);
+  const to = joined(
+    partyTitle(row.to),
+    lookedUpName(row),
+    destination.containerName,
+    destination.ip,
+    destination.serviceName,
+  );
   const search = joined(
     from,
     to,
@@ -31,21 +37,27 @@ function rowTexts(row: Row): Texts {
   return texts;
 }
 
+type Test = (row: ConnectionRow) => boolean;
+
 /** Returns the test for one search word. The word must occur in the field; if it starts with `-`, it must not. */
-function wordTest(field: keyof Texts, word: string): (row: Row) => boolean {
+function wordTest(field: keyof Texts, word: string): Test {
   const isNegated = word.length > 1 && word.startsWith('-');
-  const part = word.slice(isNegated ? 1 : 0).toLowerCase();
-  return (row) => rowTexts(row)[field].includes(part) !== isNegated;
+  const text = word.slice(isNegated ? 1 : 0).toLowerCase();
+  const has = (part: Row): boolean => rowTexts(part)[field].includes(text);
+  return ({ lead, parts }) => (field === 'search' ? parts.some(has) : has(lead)) !== isNegated;
 }
 
-/** Returns the test for rows that match all filters. `values` are the parameters in the page's URL. */
-export function rowFilter(values: Readonly<Record<string, string | undefined>>): (row: Row) => boolean {
+/**
+ * Returns the test for rows that match all filters. `values` are the parameters in the page's URL. The search and the
+ * type match any flow of a row, and the other filters what the table shows.
+ */
+export function rowFilter(values: Readonly<Record<string, string | undefined>>): Test {
   const { verdict, type, port } = values;
   const tests = (['from', 'to', 'search'] as const).flatMap((field) =>
     (values[field]?.match(/\S+/g) ?? []).map((word) => wordTest(field, word)),
   );
-  if (verdict) tests.push(({ outcome }) => outcome === verdict);
-  if (type) tests.push(({ flow }) => flow.type === type);
-  if (port) tests.push(({ flow }) => flow.destination.port === Number.parseInt(port, 10));
+  if (verdict) tests.push(({ lead }) => lead.outcome === verdict);
+  if (type) tests.push(({ parts }) => parts.some(({ flow }) => flow.type === type));
+  if (port) tests.push(({ lead }) => lead.flow.destination.port === Number.parseInt(port, 10));
   return (row) => tests.every((passes) => passes(row));
 }

@@ -52,3 +52,8 @@ export function part(change: Partial<api.Edge> = {}): api.Edge {
     ...{ requests: 0, errors: 0, ...change },
   };
 }
+
+/** Returns the time of a flow, so many seconds after that of the others. */
+export const at = (second: number): { time: string } => ({
+  time: new Date(Date.UTC(2026, 0, 1, 0, 0, second)).toISOString(),
+});

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
+import { longTest } from '../../base/core/long.test-support.ts';
 import { buildGraph } from './graph.ts';
 import { measureEdges } from './measure.ts';
 import { openLinks } from './open-links.ts';
@@ -104,18 +105,26 @@ test('an edge of the last minute stays until the next totals come', () => {
   assert.deepEqual(drawn(traffic), ['app db allowed 80,81 102']);
 });
 
-test('the busiest sites of a client get the boxes, and the others share one with their sum', () => {
+test('a search finds each of the 500 sites of a client, until the history no longer has it', () => {
   const traffic = new Traffic();
-  const sites = (prefix: string): api.Edge[] =>
-    Array.from({ length: 30 }, (_, at) =>
-      part({ server: { kind: 'outside', name: `${prefix}${at}` }, sentBytes: at, connections: 1 }),
+  const found = (search: string): string[] =>
+    buildGraph([], traffic.edges.values(), { sinceMs: 0, search, project: '', onlyDenied: false }).edges.map(
+      ({ id }) => id,
     );
-  for (const prefix of ['a', 'b']) {
-    traffic.setTotals(sites(prefix));
-    assert.equal(traffic.edges.size, 25);
-    assert.ok(traffic.edges.has(`app outside:${prefix}29 allowed`));
-    assert.ok(drawn(traffic).includes('app outside:other sites allowed 80 6'));
-  }
+  for (const prefix of ['a', 'b'])
+    traffic.setTotals(
+      Array.from({ length: 500 }, (_, at) =>
+        part({ server: { kind: 'outside', name: `${prefix}${at}.test` }, sentBytes: at }),
+      ),
+    );
+  assert.equal(traffic.edges.size, 500);
+  assert.deepEqual([found('b0.test'), found('a0.test')], [['app outside:b0.test allowed'], []]);
+});
+
+longTest('a client that scans addresses leaves a limited number of edges and rows', () => {
+  const traffic = new Traffic();
+  for (let at = 0; at < 11_001; at++) traffic.add(allowed(app, site(`10.9.${at >> 8}.${at & 255}`)));
+  assert.deepEqual([traffic.edges.size, traffic.connections.list().length], [3000, 10_000]);
 });
 
 test('a failing port is the first one of its edge', () => {

@@ -6,20 +6,21 @@
  * Three sources arrive at different times, and are merged into the same edges: the stream of flows, the list of open
  * connections, and the "history", the totals that the agents keep. A "part" is one entry of the history (`api.Edge`):
  * one client, server, port and verdict. An edge is removed when no source has it any more. Rows and edges with flows
- * are limited, because the page may stay open for any time.
+ * are limited, because the page may stay open for any time. Each answer of the other two sources replaces the last one.
  */
 // past the index: the index needs Node.js
 import { ABSENCE_DROP_REASONS } from '../../base/core/drop-reasons.ts';
 import type { api } from '../../base/core/index.ts';
-import { Edge, keep, type Link, type Row } from './edge.ts';
+import { AllowedSince } from './allowed-since.ts';
+import { ConnectionRows } from './connection-rows.ts';
+import { Edge, type Link, type Row } from './edge.ts';
 import { DNS_PORT, flowOutcome } from './flow-text.ts';
+import { keep } from './keep.ts';
 import { OTHER_SERVERS, outside, flowParties, type Party, partyOfEnd } from './party.ts';
 
 const MAX_ROWS = 10_000;
 /** The maximum number of edges that keep their flows. */
 const MAX_EDGES = 3000;
-/** The number of external servers of one client, for each outcome, that get their own box. Further ones share one. */
-const MAX_SERVERS = 24;
 
 export interface OpenLink {
   from: Party;
@@ -51,12 +52,12 @@ function isOnMap(row: Row): boolean {
   );
 }
 
-const serversKey = ({ from, outcome }: Link): string => `${from.id} ${outcome}`;
-const edgeBytes = ({ sentBytes, receivedBytes }: api.Edge): number => sentBytes + receivedBytes;
-
 export class Traffic {
   /** The newest flows, the oldest first. */
   rows: Row[] = [];
+  /** The same flows, joined into one row for each connection. */
+  readonly connections = new ConnectionRows();
+  readonly allowedSince = new AllowedSince();
   readonly edges = new Map<string, Edge>();
   /** The time that the recent totals of the edges cover. */
   recentSeconds = 1;
@@ -64,8 +65,6 @@ export class Traffic {
   #recent: readonly api.Edge[] = [];
   /** The edges that have flows, the least recently used first. */
   readonly #withFlows = new Map<string, Edge>();
-  /** The number of external servers that have a box, by client and outcome (`serversKey`). */
-  readonly #servers = new Map<string, number>();
   /** The external server that a client has last reached at an address, by client and address. */
   readonly #serverAt = new Map<string, Party>();
   /** The names of hosts by their address. */
@@ -74,7 +73,12 @@ export class Traffic {
   add(flow: api.Flow): void {
     const [from, to] = flowParties(flow);
     const row = { id: ++this.#count, ms: Date.parse(flow.time), flow, from, to, outcome: flowOutcome(flow) };
-    if (this.rows.push(row) > MAX_ROWS * 1.1) this.rows = this.rows.slice(-MAX_ROWS);
+    this.connections.add(row);
+    this.allowedSince.add(flow);
+    if (this.rows.push(row) > MAX_ROWS * 1.1) {
+      this.rows = this.rows.slice(-MAX_ROWS);
+      this.connections.dropBefore(this.rows[0]!.id);
+    }
     if (!isOnMap(row)) return;
     if (to.kind === 'outside' && row.outcome === 'allowed')
       keep(this.#serverAt, `${from.id} ${flow.destination.ip}`, to, MAX_EDGES);
@@ -88,12 +92,11 @@ export class Traffic {
     if (oldest !== undefined) this.#forget('flows', [oldest]);
   }
 
-  /** Replaces the history of the chosen period. A client's busiest external servers get their own boxes. */
+  /** Replaces the history of the chosen period. */
   setTotals(parts: readonly api.Edge[]): void {
     this.#forget('recent');
     this.#forget('totals');
-    for (const part of parts.toSorted((a, b) => edgeBytes(b) - edgeBytes(a)))
-      this.#edgeOfPart(part)?.addTotals(part);
+    for (const part of parts) this.#edgeOfPart(part)?.addTotals(part);
     for (const part of this.#recent) this.#edgeOfPart(part)?.addRecent(part);
   }
 
@@ -135,20 +138,12 @@ export class Traffic {
   #forget(what: Parameters<Edge['forget']>[0], edges: Iterable<Edge> = this.edges.values()): void {
     for (const edge of edges) {
       edge.forget(what);
-      if (!edge.isEmpty || this.edges.get(edge.id) !== edge) continue;
-      this.edges.delete(edge.id);
-      this.#countServer(edge, -1);
+      if (edge.isEmpty && this.edges.get(edge.id) === edge) this.edges.delete(edge.id);
     }
   }
 
-  #countServer(edge: Edge, change: number): void {
-    if (edge.to.kind !== 'outside') return;
-    const count = (this.#servers.get(serversKey(edge)) ?? 0) + change;
-    if (count > 0) this.#servers.set(serversKey(edge), count);
-    else this.#servers.delete(serversKey(edge));
-  }
-
-  #edgeOfPart({ client, server, verdict, port }: api.Edge): Edge | undefined {
+  #edgeOfPart({ client, server, verdict, port, flows = [] }: api.Edge): Edge | undefined {
+    for (const flow of flows) this.allowedSince.add(flow);
     const to =
       // "other" is the history's name for the external servers that it does not keep apart
       server.kind === 'outside' && server.name === 'other' ? outside(OTHER_SERVERS) : partyOfEnd(server);
@@ -168,12 +163,8 @@ export class Traffic {
     const id = `${link.from.id} ${link.to.id} ${link.outcome}`;
     const known = this.edges.get(id);
     if (known !== undefined) return known;
-    const isServer = link.to.kind === 'outside' && link.to.name !== OTHER_SERVERS;
-    if (isServer && (this.#servers.get(serversKey(link)) ?? 0) >= MAX_SERVERS)
-      return this.#findEdge({ from: link.from, to: outside(OTHER_SERVERS), outcome: link.outcome });
-    const edge = new Edge(id, link);
+    const edge = new Edge(id, link, this.allowedSince);
     this.edges.set(id, edge);
-    this.#countServer(edge, 1);
     return edge;
   }
 }

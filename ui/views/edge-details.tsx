@@ -4,6 +4,7 @@
  */
 import type { JSX } from 'preact';
 import { linkTo } from '../address.ts';
+import type { Live } from '../live.ts';
 import { type Edge, portOfEdge } from '../model/edge.ts';
 import {
   bytesText,
@@ -33,9 +34,7 @@ const COUNTS = [
 
 interface Props {
   edge: Edge;
-  now: number;
-  /** The time that the recent totals cover. */
-  recentSeconds: number;
+  live: Live;
 }
 
 function edgeLatency({ meanLatencyMs, maxLatencyMs = 0 }: Totals): string {
@@ -44,10 +43,10 @@ function edgeLatency({ meanLatencyMs, maxLatencyMs = 0 }: Totals): string {
     : `${latencyText(meanLatencyMs)}, up to ${latencyText(maxLatencyMs)}`;
 }
 
-function numberRows({ edge, recentSeconds }: Props): string[][] {
+function numberRows({ edge, live }: Props): string[][] {
   const { totals, recent } = edge.summary;
   const rows = COUNTS.filter(([, name]) => totals[name] > 0).map(([title, name]) => {
-    const [isBytes, rate] = [name.endsWith('Bytes'), recent[name] / recentSeconds];
+    const [isBytes, rate] = [name.endsWith('Bytes'), recent[name] / live.traffic.recentSeconds];
     const total = isBytes ? bytesText(totals[name]) : totals[name].toLocaleString('en');
     if (rate === 0) return [title, total, '–'];
     return [title, total, isBytes ? `${bytesText(rate)}/s` : rateText(rate)];
@@ -60,7 +59,7 @@ function numberRows({ edge, recentSeconds }: Props): string[][] {
 function Numbers(props: Props): JSX.Element {
   if (!props.edge.hasTotals) return <p class="muted">The history has no numbers for it.</p>;
   return (
-    <table class="small numbers">
+    <table class="edge-table">
       <Head names={['Traffic', 'Chosen time', 'Last minute']} />
       <tbody>
         {numberRows(props).map(([title, ...cells]) => (
@@ -103,14 +102,14 @@ function Patterns({ edge }: Pick<Props, 'edge'>): JSX.Element | null {
   );
 }
 
-function NewestFlows({ edge, now }: Props): JSX.Element | null {
+function NewestFlows({ edge, live: { now } }: Props): JSX.Element | null {
   const newest = edge.rows.at(-1);
   if (newest === undefined) return null;
   const filter = { from: partyTitle(newest.from), to: partyTitle(newest.to), verdict: edge.outcome };
   return (
     <>
       <h3>Newest flows</h3>
-      <table class="small">
+      <table class="edge-table">
         <Head names={['Time', 'Client', 'Port', 'Detail']} />
         <tbody>
           {edge.rows.toReversed().map(({ ms, flow }) => (
@@ -118,7 +117,7 @@ function NewestFlows({ edge, now }: Props): JSX.Element | null {
               <td>{momentText(ms, now)}</td>
               <td>{flow.source.process?.command ?? flow.source.containerName ?? flow.source.ip}</td>
               <td>{flowPortText(flow)}</td>
-              <td class="wrap">{detailText(flow)}</td>
+              <td>{detailText(flow)}</td>
             </tr>
           ))}
         </tbody>
@@ -131,21 +130,21 @@ function NewestFlows({ edge, now }: Props): JSX.Element | null {
 }
 
 export function EdgeDetails(props: Props): JSX.Element {
-  const { edge, now } = props;
+  const { edge, live } = props;
   const [{ lastMs, ports }, { cases }] = [edge.summary, edge];
   return (
     <>
       {lastMs > 0 && (
         <p class="muted">
           Port {ports.slice(0, 20).join(', ')}
-          {ports.length > 20 && ', …'} · last seen {momentText(lastMs, now)}
+          {ports.length > 20 && ', …'} · last seen {momentText(lastMs, live.now)}
         </p>
       )}
       {edge.isOpen && <p>Open connections to port {[...edge.openPorts].join(', ')}.</p>}
       <Trouble edge={edge} />
       <Numbers {...props} />
       {[...cases].map(([key, flow]) => (
-        <Explanation key={key} flow={flow} />
+        <Explanation key={key} flow={flow} live={live} />
       ))}
       {cases.size === 0 && <p class="muted">Its next connection will show which rule decides.</p>}
       <Patterns edge={edge} />

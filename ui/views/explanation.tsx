@@ -1,14 +1,23 @@
 /**
  * Shows in `weir ui` why a flow was allowed or denied. For a denied one, it also shows a label or a rule that would
- * allow it, ready to copy. model/advice.ts computes both.
+ * allow it, ready to copy. model/advice.ts computes both. A denial that has been allowed since says so instead.
  */
 import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
 import type { api } from '../../base/core/index.ts';
+import { get, type Live } from '../live.ts';
+import type { Proof } from '../model/allowed-since.ts';
 import { adviceFor, explainDecisions } from '../model/advice.ts';
-import { flowOutcome, flowPortText, requestText } from '../model/flow-text.ts';
+import { flowOutcome, flowPortText, momentText, requestText } from '../model/flow-text.ts';
 import { flowParties, partyTitle } from '../model/party.ts';
 import { labelFlags, rulesText, serviceLines } from '../model/quote.ts';
+import { traceDenial, traceRequest } from '../model/trace-request.ts';
 import { Badge, Snippet } from '../parts.tsx';
+
+const TRACE_MS = 5000;
+
+const readTrace = (request: api.TraceRequest): Promise<api.TraceResult> =>
+  get(`v1/policy/trace?request=${encodeURIComponent(JSON.stringify(request))}`);
 
 function Remedy({ flow }: { flow: api.Flow }): JSX.Element {
   const [from, to] = flowParties(flow);
@@ -51,25 +60,64 @@ function Remedy({ flow }: { flow: api.Flow }): JSX.Element {
   );
 }
 
-export function Explanation({ flow }: { flow: api.Flow }): JSX.Element {
+/** Traces a denial repeatedly while it is shown, and returns the proof if it has been allowed since. */
+function useProof(flow: api.Flow, live: Live): Proof | undefined {
+  const { allowedSince } = live.traffic;
+  const request = JSON.stringify(traceRequest(flow)) as string | undefined;
+  const [, setTraces] = useState(0);
+  useEffect(() => {
+    if (request === undefined) return undefined;
+    let isRunning = false;
+    const trace = async (): Promise<void> => {
+      if (isRunning || document.hidden) return;
+      isRunning = true;
+      const startMs = live.now;
+      // a trace fails if a container is gone, and then proves nothing
+      allowedSince.addTrace(flow, await traceDenial(flow, readTrace).catch(() => undefined), startMs);
+      isRunning = false;
+      setTraces((count) => count + 1);
+    };
+    void trace();
+    const timer = setInterval(() => void trace(), TRACE_MS);
+    return () => clearInterval(timer);
+  }, [request]);
+  return allowedSince.proof(flow);
+}
+
+export const NOW_ALLOWED = <Badge outcome="allowed" text="now allowed" />;
+
+function proofText(flow: api.Flow, { by, ms }: Proof, now: number): string {
+  const before = `It was ${flowOutcome(flow)} at ${momentText(Date.parse(flow.time), now)}.`;
+  const isLookup = flowPortText(flow) === 'DNS';
+  if (by === 'trace') return `${before} The rules allow ${isLookup ? 'this name on port 443' : 'it'} now.`;
+  const what = isLookup ? 'lookup' : flow.request === undefined ? 'connection' : 'request';
+  return `${before} The same ${what} passed at ${momentText(ms, now)}.`;
+}
+
+export function Explanation({ flow, live }: { flow: api.Flow; live: Live }): JSX.Element {
   const outcome = flowOutcome(flow);
   const port = flowPortText(flow);
+  const proof = useProof(flow, live);
   return (
-    <div class="case">
+    <div class="flow-case">
       <h3>
-        <Badge outcome={outcome} /> {/^\d/.test(port) ? `Port ${port}` : port}{' '}
+        {proof ? NOW_ALLOWED : <Badge outcome={outcome} />} {/^\d/.test(port) ? `Port ${port}` : port}{' '}
         {outcome !== 'allowed' && requestText(flow)}
       </h3>
-      {explainDecisions(flow).map(({ text, rules }) => (
-        <p>
-          {text}
-          {rules.map((rule) => (
-            <code class="rule">{rule}</code>
-          ))}
-        </p>
-      ))}
+      {proof ? (
+        <p>{proofText(flow, proof, live.now)}</p>
+      ) : (
+        explainDecisions(flow).map(({ text, rules }) => (
+          <p>
+            {text}
+            {rules.map((rule) => (
+              <code class="rule">{rule}</code>
+            ))}
+          </p>
+        ))
+      )}
       {flow.encrypted === true && <p>The path between the hosts is encrypted.</p>}
-      {outcome !== 'allowed' && <Remedy flow={flow} />}
+      {outcome !== 'allowed' && !proof && <Remedy flow={flow} />}
     </div>
   );
 }

@@ -1,22 +1,26 @@
 /**
  * The view "Map" of `weir ui`, which shows who talks to whom, and what is denied. This file has its toolbar of filters,
- * the notices on missing data, and the panel for the selection; ../map/canvas.tsx draws the map itself. The filters and
- * the selection are kept in the page's URL (`address`).
+ * the notices on missing data, and the panel for the selection. ../map/canvas.tsx draws the map itself, and
+ * ../map/list.tsx shows it on a phone. The filters and the selection are kept in the page's URL (`address`).
  *
- * A "party" is a box of the map: a service, a container, a host or an external server (../model/party.ts). An "edge" is
- * the line from a client to a server, with its traffic (../model/edge.ts). To "fold" a project is to draw it as one
- * box, and a "wire" is a line after folding.
+ * A "party" is a service, a container, a host or an external server (../model/party.ts). An "edge" is the traffic from a
+ * client to a server (../model/edge.ts). To "fold" a project is to draw it as one box, and a "wire" is one or more edges
+ * that are shown as one.
  */
 import type { JSX } from 'preact';
 import { linkTo } from '../address.ts';
+import type { MapProps } from '../map/box.tsx';
 import { Canvas } from '../map/canvas.tsx';
-import type { Edge } from '../model/edge.ts';
+import { MapList } from '../map/list.tsx';
+import { MoreFilters, useIsNarrow } from '../map/narrow.tsx';
+import { countSites, findWire } from '../model/box-rows.ts';
 import { clockText, counted } from '../model/flow-text.ts';
-import { fold } from '../model/fold.ts';
+import { fold, type Folded } from '../model/fold.ts';
 import { type Graph, type GraphFilter, buildGraph } from '../model/graph.ts';
 import { MEASURES } from '../model/measure.ts';
 import { type Party, partyTitle } from '../model/party.ts';
 import { thinOut } from '../model/thin-out.ts';
+import { BoxDetails, EdgeList } from './box-details.tsx';
 import { EdgeDetails } from './edge-details.tsx';
 import {
   Badge,
@@ -36,54 +40,17 @@ const VERDICTS = [
   ['denied', 'not allowed'],
 ];
 
-const edgeName = ({ from, to }: Edge): string => `${partyTitle(from)} → ${partyTitle(to)}`;
+const edgeName = ({ from, to }: { from: Party; to: Party }): string =>
+  `${partyTitle(from)} → ${partyTitle(to)}`;
 
 /** Splits a list in a parameter of the URL, which has one item on each line. */
 const splitValues = (value = ''): string[] => value.split('\n').filter(Boolean);
-
-function PartyDetails({
-  party,
-  edges,
-  address,
-}: { party: Party; edges: Edge[] } & Pick<ViewProps, 'address'>): JSX.Element {
-  const partyEdges = edges.filter(({ from, to }) => from.id === party.id || to.id === party.id);
-  return (
-    <>
-      {partyEdges.length === 0 && <p class="muted">No connections were seen.</p>}
-      <ul class="plain">
-        {partyEdges.map((edge) => (
-          <li key={edge.id}>
-            <Badge outcome={edge.outcome} />{' '}
-            <a href={linkTo({ ...address.values, party: '', edge: edge.id })}>{edgeName(edge)}</a>{' '}
-            {edge.summary.ports.join(', ')}
-          </li>
-        ))}
-      </ul>
-      <p class="links">
-        <a href={linkTo({ search: partyTitle(party) })}>Only its neighbors</a>
-        <a
-          href={linkTo({
-            ...address.values,
-            party: '',
-            hide: [...splitValues(address.values['hide']), party.id].join('\n'),
-          })}
-        >
-          Hide
-        </a>
-        <a href={linkTo({ view: 'flows', search: partyTitle(party) })}>Its flows</a>
-        {(party.kind === 'service' || party.kind === 'container') && party.cluster === undefined && (
-          <a href={linkTo({ view: 'containers', search: partyTitle(party) })}>Its containers</a>
-        )}
-      </p>
-    </>
-  );
-}
 
 function Nothing({ live, isFiltered }: Pick<ViewProps, 'live'> & { isFiltered: boolean }): JSX.Element {
   if (!isFiltered) return <NoContainers live={live} />;
   return (
     <Empty title="Nothing matches">
-      <a href="#">Remove the filters</a>
+      <a href={linkTo({ view: 'map' })}>Remove the filters</a>
     </Empty>
   );
 }
@@ -106,7 +73,7 @@ function Coverage({ live }: Pick<ViewProps, 'live'>): JSX.Element {
   const waiting = problem === undefined ? 'Reading the history…' : 'The history of this time is missing.';
   return (
     <>
-      <p class="coverage muted">
+      <p class="map-coverage muted">
         {coverage === undefined ? waiting : `${sentences(coverage.lines)} As of ${clockText(coverage.atMs)}.`}
       </p>
       {problem !== undefined && connection !== 'lost' && (
@@ -139,82 +106,105 @@ function Hidden({ address }: Pick<ViewProps, 'address'>): JSX.Element | null {
   );
 }
 
-/** Records in the URL that the user has folded or unfolded these groups. Both are kept, to override automatic folding. */
-function setFolded(address: ViewProps['address'], titles: string[], isFolded: boolean): void {
+/** Records in the URL that the user has folded or unfolded a group. Both are kept, to override automatic folding. */
+function setFolded(address: ViewProps['address'], title: string, isFolded: boolean): void {
   const changed = (name: string, isAdded: boolean): string =>
-    [
-      ...splitValues(address.values[name]).filter((title) => !titles.includes(title)),
-      ...(isAdded ? titles : []),
-    ].join('\n');
+    [...splitValues(address.values[name]).filter((each) => each !== title), ...(isAdded ? [title] : [])].join(
+      '\n',
+    );
   address.set({ fold: changed('fold', isFolded), unfold: changed('unfold', !isFolded) });
+  // the pressed button goes away, so the one that replaces it gets the focus
+  requestAnimationFrame(() =>
+    document.querySelector<HTMLElement>(`[data-fold="${CSS.escape(title)}"]`)?.focus({ preventScroll: true }),
+  );
 }
 
 function Toolbar({ address, graph }: Pick<ViewProps, 'address'> & { graph: Graph }): JSX.Element {
-  const denied = graph.edges.filter(({ outcome }) => outcome === 'denied').length;
+  const denied = graph.edges.filter(({ standing }) => standing === 'denied').length;
+  const sites = countSites(graph.edges.filter(({ to }) => to.kind === 'outside'));
   const projects = [['', 'all'], ...graph.projects.map((name) => [name])];
   return (
-    <div class="toolbar">
+    <div class="toolbar traffic-bar">
       <TextField address={address} name="search" label="Search" />
-      <Choice address={address} name="project" label="Project" options={projects} />
-      <Choice address={address} name="verdict" label="Verdict" options={VERDICTS} />
-      <Choice address={address} name="minutes" label="Last" options={PERIODS} />
-      <Choice address={address} name="show" label="Show" options={MEASURES} />
+      <MoreFilters
+        active={['project', 'verdict', 'minutes', 'show'].filter((name) => address.values[name]).length}
+      >
+        <Choice address={address} name="project" label="Project" options={projects} />
+        <Choice address={address} name="verdict" label="Verdict" options={VERDICTS} />
+        <Choice address={address} name="minutes" label="Last" options={PERIODS} />
+        <Choice address={address} name="show" label="Show" options={MEASURES} />
+      </MoreFilters>
       <Hidden address={address} />
-      <span class="summary">
-        {counted(graph.edges.length, 'edge')}{' '}
+      <span class="traffic-count">
+        {counted(graph.edges.length, 'edge')}, {counted(sites, 'site')}{' '}
         {denied > 0 && <Badge outcome="denied" text={`${denied} denied`} />}
       </span>
     </div>
   );
 }
 
+/** The panel for the selection. `whole` also has the boxes and wires that are not drawn. */
+function Details({
+  live,
+  address,
+  map,
+  graph,
+  whole,
+}: ViewProps & { map: MapProps; graph: Graph; whole: Folded }): JSX.Element | null {
+  const { selection } = map;
+  const panel = (key: string, title: string, content: JSX.Element): JSX.Element => (
+    <Panel key={key} title={title} close={() => map.select({})}>
+      {content}
+    </Panel>
+  );
+  const edge = live.traffic.edges.get(selection.edge ?? '');
+  if (edge) return panel(edge.id, edgeName(edge), <EdgeDetails edge={edge} live={live} />);
+  const box = whole.boxes.find(({ party }) => party.id === selection.party);
+  if (box)
+    return panel(
+      box.party.id,
+      partyTitle(box.party),
+      <BoxDetails box={box} edges={graph.edges} map={map} address={address} />,
+    );
+  const wire = findWire(whole, selection.wire ?? '');
+  return wire
+    ? panel(wire.id, edgeName(wire), <EdgeList edges={wire.edges} map={map} own={wire.from} />)
+    : null;
+}
+
 export function MapView({ live, address }: ViewProps): JSX.Element {
-  const { now, traffic } = live;
+  const { traffic } = live;
+  const { values } = address;
   live.history.need(addressSeconds(address));
   const filter = graphFilter({ live, address });
   const graph = buildGraph(live.inventory?.endpoints ?? [], traffic.edges.values(), filter);
   // the chosen project is open, unless the user folds it
-  const unfolded = [...splitValues(address.values['unfold']), filter.project];
-  const whole = fold(graph, { folded: splitValues(address.values['fold']), unfolded });
-  const folded = thinOut(whole, graph.running);
-  const edge = traffic.edges.get(address.values['edge'] ?? '');
-  const party = whole.parties.find(({ id }) => id === address.values['party']);
-  const select = (selection: { edge?: string; party?: string }): void =>
-    address.set({ edge: '', party: '', ...selection });
+  const unfolded = [...splitValues(values['unfold']), filter.project];
+  const whole = fold(graph, { folded: splitValues(values['fold']), unfolded });
+  const map: MapProps = {
+    folded: thinOut(whole, graph.running),
+    running: graph.running,
+    recentSeconds: traffic.recentSeconds,
+    measure: values['show'] ?? '',
+    selection: { edge: values['edge'], wire: values['wire'], party: values['party'] },
+    select: (selection) => address.set({ edge: '', wire: '', party: '', ...selection }),
+    setFolded: (title, isFolded) => setFolded(address, title, isFolded),
+  };
+  const Form = useIsNarrow() ? MapList : Canvas;
   // as the key of the canvas, this resets its pan and zoom whenever a filter changes
-  const filters =
-    filter.search + filter.project + (filter.onlyDenied ? '!' : '') + (address.values['hide'] ?? '');
+  const filters = filter.search + filter.project + (filter.onlyDenied ? '!' : '') + (values['hide'] ?? '');
   return (
     <>
       <Toolbar address={address} graph={graph} />
       <Coverage live={live} />
-      <Omitted drawn={folded.wires.length} all={whole.wires.length} />
+      <Omitted drawn={map.folded.wires.length} all={whole.wires.length} />
       <div class="split">
-        {graph.parties.length === 0 ? (
+        {whole.boxes.length === 0 ? (
           <Nothing live={live} isFiltered={filters !== ''} />
         ) : (
-          <Canvas
-            key={filters}
-            graph={graph}
-            folded={folded}
-            select={select}
-            recentSeconds={traffic.recentSeconds}
-            measure={address.values['show'] ?? ''}
-            edge={edge?.id}
-            party={party?.id}
-            setFolded={(titles, isFolded) => setFolded(address, titles, isFolded)}
-          />
+          <Form key={filters} {...map} />
         )}
-        {edge && (
-          <Panel key={edge.id} title={edgeName(edge)} close={() => select({})}>
-            <EdgeDetails edge={edge} now={now} recentSeconds={traffic.recentSeconds} />
-          </Panel>
-        )}
-        {party && (
-          <Panel key={party.id} title={partyTitle(party)} close={() => select({})}>
-            <PartyDetails party={party} edges={graph.edges} address={address} />
-          </Panel>
-        )}
+        <Details live={live} address={address} map={map} graph={graph} whole={whole} />
       </div>
     </>
   );
