@@ -217,7 +217,7 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   },
   { name: 'a protected year', files: 'protect-year', concerns: 'features/protect features/suggest' },
   { name: 'settings of dockerd', files: 'dockerd-settings', concerns: 'driver ipam network/datapath/stack' },
-  { name: 'web page', files: 'ui', concerns: 'ui features/page observe/query' },
+  { name: 'web page', files: 'ui page-decisions', concerns: 'ui features/page observe/query' },
   { name: 'Compose stacks', files: 'stacks/*', concerns: 'driver features/bridges ipam network/endpoint' },
   { name: 'Debian package', files: 'package', peers: 'package-depends', concerns: DELIVERY },
 ];

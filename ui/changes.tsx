@@ -6,6 +6,7 @@ import { type ComponentChildren, createContext, type JSX } from 'preact';
 import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { errorMessage, post } from './http.ts';
 import { Actions, type Done } from './model/actions.ts';
+import { Prose } from './parts.tsx';
 import { refresh } from './reads.ts';
 
 export const actions = new Actions(post);
@@ -90,7 +91,9 @@ function Message({ done, dismiss }: { done: Done & { hasFailed?: boolean }; dism
       <div class="grow">
         <strong>{text}</strong>
         {warnings.map((warning) => (
-          <p>{warning}</p>
+          <p>
+            <Prose text={warning} />
+          </p>
         ))}
       </div>
       {undo && <ChangeButton onClick={(changes) => changes.run(undo)}>Undo</ChangeButton>}

@@ -80,11 +80,18 @@ export function Loading({ read: { problem } }: { read: { problem?: string } }): 
   return <p class="note denied loading">{problem}. The page keeps trying.</p>;
 }
 
+/** Shows a message of the agent, which puts commands between backticks. */
+export function Prose({ text }: { text: string }): JSX.Element {
+  return <>{text.split(/`([^`]+)`/).map((part, at) => (at % 2 === 0 ? part : <code>{part}</code>))}</>;
+}
+
 export function Notes({ texts }: { texts: readonly string[] }): JSX.Element {
   return (
     <>
       {texts.map((text) => (
-        <p class="note">{text}</p>
+        <p class="note">
+          <Prose text={text} />
+        </p>
       ))}
     </>
   );

@@ -8,6 +8,7 @@ import { type Call, type OperationId, UserError } from '../../base/core/index.ts
 export const READ_OPERATIONS: readonly OperationId[] = [
   'flowHosts',
   'flows',
+  'getActivity',
   'getBlockList',
   'getFirewall',
   'getHistory',
@@ -24,7 +25,6 @@ export const READ_OPERATIONS: readonly OperationId[] = [
   'listEndpoints',
   'listNodes',
   'listOpenConnections',
-  'listServices',
   'previewBridges',
   'suggestPolicy',
   'tracePolicy',

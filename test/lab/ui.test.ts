@@ -1,18 +1,15 @@
 /** Tests the page of `weir ui` in Chromium, with a real agent and real traffic. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { after } from 'node:test';
 import { AgentProcess } from './agent-process.ts';
 import { agentSocketOf } from './api.ts';
-import { visit, type Visit } from './browser.ts';
+import { assertAccessible, visit, type Visit } from './browser.ts';
 import { addressOf, IMAGE, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost, WEIR } from './host.ts';
 import { isLong, lab } from './lab-test.ts';
 import { until } from './run.ts';
 
-const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const MARKUP = '/<img/src=x>';
 
 let browser: Visit;
@@ -25,17 +22,9 @@ const ui = lab(
   async (host) => {
     [agent] = await Promise.all([host.agent(), host.image(IMAGE)]);
     browser = await visit(agentSocketOf(host));
-    await browser.page.goto(browser.url);
-    await browser.page.evaluate(AXE);
+    await browser.page.goto(`${browser.url}#view=map`);
   },
 );
-
-async function assertAccessible(): Promise<void> {
-  const found = await browser.page.evaluate(
-    'axe.run({ preload: false }).then(({ violations }) => violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`))',
-  );
-  assert.deepEqual(found, []);
-}
 
 async function status(host: LabHost, client: string, path = '/'): Promise<string> {
   const curl = ['curl', '-sm', '1', '-o', '/dev/null', '-w', '%{http_code}', `http://${web}${path}`];
@@ -64,7 +53,7 @@ ui.test('the map shows a denial live, and the rule that it offers allows the con
   await edge('tool to web, port 80, denied').press('Enter');
   await page.getByText(`-l weir.ingress='api:80 GET /, tool:80/tcp'`).waitFor();
   await page.getByText('Or import a rule').press('Enter');
-  await assertAccessible();
+  await assertAccessible(browser.page);
 
   const command = await page.locator('details pre').innerText();
   await host.run(['sh', '-c', command.replace('sudo weir', WEIR)]);
@@ -110,20 +99,22 @@ ui.test('the flow table keeps its filters in the address, and a path stays text'
   assert.equal(await page.locator('.flows tbody tr', { hasText: /allowed|tool/ }).count(), 0);
   assert.equal(await page.locator('img').count(), 0);
   await page.getByRole('button', { name: 'Dark theme' }).click();
-  await page.evaluate(AXE);
-  await assertAccessible();
+  await assertAccessible(browser.page);
 });
 
-ui.test('containers, hosts and the suggested policy', async () => {
+ui.test('the other views show the host, and offer no change', async () => {
+  const { page } = browser;
   for (const [view, text] of [
-    ['Containers', 'weir.ingress=api:80 GET /'],
-    ['Containers', 'restricted'],
-    ['Hosts', 'ready'],
-    ['Policy', 'docker run --name web'],
+    ['Server', 'sudo weir protect --all'],
+    ['web', 'api:80 GET /'],
+    ['Rules', 'label weir.ingress'],
+    ['Suggested', 'docker run --name web'],
+    ['Status: Ok', 'ready'],
   ] as const) {
     await show(view);
-    await browser.page.getByText(text).first().waitFor();
-    await assertAccessible();
+    await page.getByText(text).first().waitFor();
+    assert.equal(await page.getByRole('button', { name: /learn|Cut off/ }).count(), 0);
+    await assertAccessible(page);
   }
 });
 
@@ -144,7 +135,7 @@ ui.test.long('an edge shows its bytes, and one with refused connections is marke
   await edge('api to tool, port 9, allowed: ▲ 9 · refused').waitFor();
   await edge('api to web, port 80, allowed').press('Enter');
   await page.getByRole('row', { name: /^Received [\d.]+ k?B/ }).waitFor();
-  await assertAccessible();
+  await assertAccessible(browser.page);
 });
 
 ui.test('weir top has the same edges, and says which time it covers', async (host) => {

@@ -36,7 +36,7 @@ const LONG_LANES = { lab: 3, others: 1 };
  * The default run fails above these numbers of starts, its costliest work. Unlike a limit of time, they hold on any machine.
  * A new lab file joins a scene of test/lab/scene.ts.
  */
-const MOST_STARTS = { agent: 33, dockerd: 20 };
+const MOST_STARTS = { agent: 34, dockerd: 21 };
 /** The limit for one job of a rotation. With its repetition, CI still ends within 90 minutes. */
 const ROTATION_LIMIT_MINUTES = 20;
 
@@ -47,6 +47,7 @@ const NOT_WITH_PLUGIN = [
   'bridge-names', // likewise
   'bridge-programs', // likewise
   'bridges', // likewise
+  'page-decisions', // the plugin does not serve the page
   'tutorial', // protects containers on a bridge
   'quickstart', // starts its own agent
   'quickstart-down', // quickstart does not know the plugin

@@ -4,7 +4,7 @@
  */
 import type { JSX } from 'preact';
 import type { api } from '../../base/core/index.ts';
-import { Badge, Empty, Head, type ViewProps } from '../parts.tsx';
+import { Badge, Empty, Head, Prose, type ViewProps } from '../parts.tsx';
 
 const COLUMNS = [
   'Host',
@@ -68,7 +68,9 @@ export function HostsView({ live: { inventory } }: ViewProps): JSX.Element {
               <td>
                 <Badge outcome={LOOKS[state]} text={state} />
               </td>
-              <td class="wrap">{message}</td>
+              <td class="wrap">
+                <Prose text={message} />
+              </td>
             </tr>
           ))}
         </tbody>

@@ -109,7 +109,7 @@ function Choices({ entry, close }: { entry: Entry; close(): void }): JSX.Element
       </Choice>
       {isDnsName(entry.server) && (
         <Choice button={button('Block everywhere', 'wary', () => actions.blockAndDeny(entry))}>
-          <p class="muted">As Deny, and more: {blockText(entry.server)}</p>
+          <p class="muted">Denies it too. {blockText(entry.server)}</p>
         </Choice>
       )}
       {names.length > 0 && !isCut && (

@@ -22,6 +22,7 @@ import {
   Loading,
   More,
   NoContainers,
+  Prose,
   Snippet,
   State,
   TextField,
@@ -35,7 +36,8 @@ import { EntryLink, newestFirst } from './review.tsx';
 
 /** The status compares the agent's state with the kernel, and the firewall looks at every process. */
 export const SLOW_POLL_MS = 15_000;
-const NEWEST_ENTRIES = 4;
+const NEWEST_ENTRIES = 3;
+const DAY_MS = 86_400_000;
 
 type Scopes = readonly api.ProtectedScope[];
 
@@ -47,9 +49,9 @@ function Problems(): JSX.Element {
       {problems.map(([name, { state, message }]) => (
         <p key={name} class={`note ${state === 'failure' ? 'denied' : 'audited'}`}>
           <a href={linkTo({ view: 'hosts' })}>
-            {state === 'failure' ? 'Failure' : 'Warning'} of {name}
+            {state === 'failure' ? 'Failure' : 'Warning'} ({name})
           </a>
-          : {message}
+          : <Prose text={message} />
         </p>
       ))}
     </>
@@ -63,6 +65,7 @@ function NextStep({ scopes }: { scopes: Scopes }): JSX.Element | null {
   if (scopes.some(({ state }) => state === 'enforced') || (scopes.length > 0 && learning.length === 0))
     return null;
   const since = learning.map((scope) => scope.since).toSorted()[0];
+  const isEarly = since !== undefined && Date.now() - Date.parse(since) < DAY_MS;
   return (
     <section class="card step">
       <div class="grow">
@@ -82,7 +85,7 @@ function NextStep({ scopes }: { scopes: Scopes }): JSX.Element | null {
           <Snippet title="On the host" text={`sudo weir protect --all${since ? ' --enforce' : ''}`} />
         )}
       </div>
-      <ProtectButton name={undefined} state={since ? 'learning' : 'off'} look="primary" />
+      <ProtectButton name={undefined} state={since ? 'learning' : 'off'} look={isEarly ? '' : 'primary'} />
     </section>
   );
 }
