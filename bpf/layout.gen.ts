@@ -1531,6 +1531,7 @@ export const ConfigFlag = {
   CONFIG_EXTERNAL: 256,
   CONFIG_REPLACING: 512,
   CONFIG_DNS_FILTER: 1024,
+  CONFIG_MIGRATING: 2048,
 } as const;
 
 /** enum trace_level */

@@ -70,8 +70,9 @@ enum drop_reason {
 	/*
 	 * NO_REQUEST_PROXY: Rules on requests need the proxy
 	 *
-	 * [L7 rules](l7.md) apply to the connection, so it must pass weir's proxy. The proxy is not running, or has not
-	 * loaded these rules yet. If the drops continue, `weir status` says why.
+	 * [L7 rules](l7.md) apply to the connection, so it must pass weir's proxy. The proxy is not running, has not
+	 * loaded these rules yet, or waits for a [map migration](maps.md). If the drops continue, `weir status` says
+	 * why.
 	 */
 	DROP_NO_REQUEST_PROXY = 224,
 	/*

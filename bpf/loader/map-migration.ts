@@ -74,6 +74,12 @@ export interface Hook {
   /** Replaces the old program by the new one. */
   swap(): void;
   /**
+   * Only for the hook of the L7 proxy's packets, which is swapped before all others. Its new program opens no
+   * connection during the migration (CONFIG_MIGRATING), so both sets of maps have all connections of the proxy. A
+   * program that lacks one would deliver the server's reply to the client.
+   */
+  isFirst?: boolean;
+  /**
    * Only for the hooks where replies from outside arrive: the ingress of uplinks, of the tunnel and of loopback.
    * Attaches the new program as a second one, behind the old. The old program passes on a packet whose connection is
    * not in the old maps, and the new program then looks it up in the new maps. Dispose the result after `swap`.
@@ -177,7 +183,8 @@ export class MapMigration {
    * old maps, and a new program only in the new maps. This order lets replies find their connection in either:
    * 1. Copy all flows. This is the slow copy, and only the old programs run.
    * 2. Where replies arrive from outside, attach the new program behind the old one (`Hook.attachBeside`).
-   * 3. Copy what has changed since step 1. Then swap the other hooks, such as those of containers.
+   * 3. Copy what has changed since step 1. Swap the proxy's hook (`Hook.isFirst`), and copy again. Then swap the other
+   *    hooks, such as those of containers.
    * 4. Copy what the old programs have recorded during step 3, without overwriting newer entries (`onlyNew`).
    * 5. Swap the hooks of step 2, which removes their old programs. Then delete the old maps.
    *
@@ -197,7 +204,11 @@ export class MapMigration {
     // await. Also, each copy skips the entries that are unchanged since the last one, with or without `onlyNew`.
     copy(flows, { onlyNew });
     const hooks = [...this.#hooks.values()];
-    hooks.filter(({ attachBeside }) => !attachBeside).forEach(swap);
+    for (const hook of hooks.filter(({ isFirst }) => isFirst)) {
+      swap(hook);
+      copy(flows, { onlyNew: true });
+    }
+    hooks.filter(({ attachBeside, isFirst }) => !attachBeside && !isFirst).forEach(swap);
     // Step 4. After step 5, no program reads the old maps.
     copy(flows, { onlyNew: true });
     hooks.filter((hook) => attached.has(hook)).forEach(swap);

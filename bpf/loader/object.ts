@@ -215,14 +215,17 @@ export class DatapathObject {
     return former !== undefined;
   }
 
-  /** Attaches a program to a device as a tc filter. Replaces the filter of an earlier process. */
-  attachFilter(program: number, ifindex: number, direction: Direction): void {
+  /**
+   * Attaches a program to a device as a tc filter. Replaces the filter of an earlier process. `Hook` explains
+   * `isFirst`.
+   */
+  attachFilter(program: number, ifindex: number, direction: Direction, { isFirst = false } = {}): void {
     const swap = (): void => attachClsact(program, ifindex, direction);
     if (this.#migration === undefined || !hasClsact(ifindex, direction)) {
       swap();
       return;
     }
-    const hook: Hook = { swap };
+    const hook: Hook = { swap, isFirst };
     if (UPLINK_PROGRAMS.some((name) => program === this.program(name)))
       hook.attachBeside = async () => {
         attachClsact(program, ifindex, direction, 'second');

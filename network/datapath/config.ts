@@ -17,7 +17,8 @@ import type { PortRange } from './service/reserved-ports.ts';
  * The flags that `configure` leaves as the previous agent has set them, because other modules update them later. They
  * say whether encryption is required (overlay/hosts.ts), whether traffic passes the host's network stack
  * (stack/host-routing.ts), whether services have external addresses (service/balancer.ts), whether domains are blocked
- * (proxy/dns-redirect.ts), and what the host firewall does (policy/map.ts).
+ * (proxy/dns-redirect.ts), whether maps are being migrated (datapath.ts), and what the host firewall does
+ * (policy/map.ts).
  */
 const KEPT_FLAGS =
   ConfigFlag.CONFIG_ENCRYPTED |
@@ -25,6 +26,7 @@ const KEPT_FLAGS =
   ConfigFlag.CONFIG_HANDED_OVER |
   ConfigFlag.CONFIG_EXTERNAL |
   ConfigFlag.CONFIG_DNS_FILTER |
+  ConfigFlag.CONFIG_MIGRATING |
   HOST_FLAGS;
 
 /**

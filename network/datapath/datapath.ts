@@ -133,6 +133,7 @@ export class Datapath {
     const [object, maps] = [this.object, this.object.maps];
     const netlink = (this.netlink = Netlink.open());
     this.#formerPorts = configure(maps.config, options);
+    configureFlag(maps.config, ConfigFlag.CONFIG_MIGRATING, object.isMigrating);
     const policyMap = (this.policyMap = new PolicyMap(maps, supervisor));
     const ipcache = (this.ipcache = new Ipcache(maps.ipcache));
     const cidrs = new CidrIdentities(ipcache.sources.policy, ipcache.namedIdentities);
@@ -235,6 +236,7 @@ export class Datapath {
     this.overlay.commit(() => this.enforcement.commit());
     if (this.object.isMigrating) this.#options.log.info('migrating maps of another layout');
     await this.object.migrateMaps();
+    configureFlag(this.object.maps.config, ConfigFlag.CONFIG_MIGRATING, false);
     await this.hostRouting.takeOver();
     this.#pins.attachSockets();
     this.repairs.add(this.#pins);

@@ -5,7 +5,7 @@ import { mkdirSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { attachTcx, closeFd, linkTarget, openPinnedLink, programId } from '../../base/kernel/index.ts';
-import { DatapathObject, MAPS, type ProgramName } from '../../bpf/index.ts';
+import { Conversion, DatapathObject, MAPS, type ProgramName } from '../../bpf/index.ts';
 import { needs } from '../support/needs.ts';
 import { leakCheck } from './descriptors.ts';
 import { compile, scratchBpffs, scratchVeth, type Veth } from './scratch.ts';
@@ -165,6 +165,27 @@ test('a migration that has begun to swap programs is continued, and any other on
     assert.deepEqual([read(last, ...maps), last.maps.ctSize.get(0)], [expected, size]);
     assert.deepEqual(host.folders(), ['links', 'maps', 'programs']);
   }
+});
+
+test('the program of the proxy is replaced first, and the others find all that its predecessor has recorded', async (t) => {
+  await using host = new Host(false);
+  const { web, uplink: proxy } = host;
+  const attachBoth = (object: DatapathObject): void => {
+    object.attachFilter(object.program('from_container'), web.ifindex, 'ingress');
+    object.attachFilter(object.program('to_container'), proxy.ifindex, 'ingress', { isFirst: true });
+  };
+  attachBoth(host.start());
+  const second = host.start({ size: 32 });
+  attachBoth(second);
+  const isNew = (device: Device, program: ProgramName): boolean =>
+    host.programsOn(device).includes(host.idOf(program));
+  /** Which programs were new during each copy. */
+  const copies = new Set<string>();
+  t.mock.method(Conversion.prototype, 'run', () =>
+    copies.add(`proxy ${isNew(proxy, 'to_container')}, web ${isNew(web, 'from_container')}`),
+  );
+  await second.migrateMaps();
+  assert.deepEqual([...copies], ['proxy false, web false', 'proxy true, web false', 'proxy true, web true']);
 });
 
 test('a migration to a map that is too small fails without a leak, and one to a larger map succeeds', async () => {

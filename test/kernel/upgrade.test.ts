@@ -264,6 +264,11 @@ function setsOfServers({ object: { maps } }: Datapath): (number | undefined)[] {
   });
 }
 
+/** Whether the programs know that maps are being migrated. */
+function isMigrating({ object }: Datapath): boolean {
+  return (object.maps.config.get(0)!.flags & ConfigFlag.CONFIG_MIGRATING) !== 0;
+}
+
 test('a migration keeps the rules on requests of each domain and range', async () => {
   using bpffs = scratchBpffs();
   const resolve = ({ enforcement }: Datapath): void =>
@@ -277,10 +282,10 @@ test('a migration keeps the rules on requests of each domain and range', async (
 
   const second = rig.openDatapath(bpffs.path, { mapSizes: { weir_policy: 4096 } });
   try {
-    assert.ok(second.object.isMigrating);
+    assert.ok(isMigrating(second));
     resolve(second);
     await rig.adopt(second, [WEB], REQUEST_RULES);
-    assert.deepEqual(setsOfServers(second), sets);
+    assert.deepEqual([setsOfServers(second), isMigrating(second)], [sets, false]);
   } finally {
     await second.removeEndpoint(`endpoint-${WEB}`);
     await second.close();

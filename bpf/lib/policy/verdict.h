@@ -139,6 +139,12 @@ static __always_inline int flow_open(struct context *context, enum flow_kind kin
 		return DROP_HOST_MASQUERADED;
 	if (context->stack.is_unwanted && !is_for_routed())
 		return DROP_NOT_FORWARDED;
+	/*
+	 * A program with the former maps would not know this upstream leg, and could give the server's reply to the
+	 * client, whose connection is then reset. The SYN is repeated after the migration.
+	 */
+	if (context->l7.upstream && (context->config.flags & CONFIG_MIGRATING))
+		return DROP_NO_REQUEST_PROXY;
 	if (!context->l7.upstream && context->stack.way == WAY_DIRECT)
 		frontend_adopt();
 	client_resolve(context);

@@ -144,7 +144,7 @@ export class RequestRedirect {
     const pair = pairTo(namespace);
     const link = this.#netlink.link(DEVICE);
     const ifindex = link?.index ?? this.#createPair(namespace);
-    this.#object.attachFilter(this.#object.program('from_l7'), ifindex, 'ingress');
+    this.#object.attachFilter(this.#object.program('from_l7'), ifindex, 'ingress', { isFirst: true });
     inNetworkNamespace(pair.path, () => this.#attachInside());
     setUpHostSide();
     if (link?.up !== true || !isSetUpInside(pair) || !this.#hasAddress(ifindex)) {
