@@ -8,6 +8,7 @@ import {
   isRestricted,
   membersOf,
   openPorts,
+  portTexts,
   scopeOf,
 } from './server.ts';
 
@@ -60,6 +61,17 @@ test("a published port is open only if the container's rules admit everyone too"
     openPorts([web], ofHost).map((each) => `${each.port} ${each.owner}`),
     ['22 sshd', '443 shop/web'],
   );
+});
+
+test('a port that is open to all at one address is open to all', () => {
+  const ports = [
+    port(80, 'host'),
+    port(80, 'all'),
+    port(81),
+    port(82, 'host'),
+    port(82, 'host'),
+  ] as api.ContainerPort[];
+  assert.deepEqual(portTexts(ports), ['port 80 for all', 'port 81 for nobody', 'port 82 for host']);
 });
 
 test('a container counts as restricted only in both directions, and a guest as its host', () => {

@@ -55,6 +55,20 @@ export function groupProjects(containers: readonly api.ListedContainer[], search
 export const shortPort = (port: number, protocol: string): string =>
   protocol === 'TCP' ? String(port) : `${port}/${protocol.toLowerCase()}`;
 
+/** Returns a text for each published port, with those who can reach it at any of its addresses. */
+export function portTexts(ports: readonly api.ContainerPort[]): string[] {
+  const clients = new Map<string, string[]>();
+  for (const { hostPort, protocol, openTo } of ports) {
+    const name = shortPort(hostPort, protocol);
+    clients.set(name, [...(clients.get(name) ?? []), ...openTo]);
+  }
+  return Array.from(
+    clients,
+    ([name, openTo]) =>
+      `port ${name} for ${openTo.includes('all') ? 'all' : [...new Set(openTo)].join(', ') || 'nobody'}`,
+  );
+}
+
 /** Lists the published ports of all hosts and the own ports of this one, if every outside address can reach them. */
 export function openPorts(
   containers: readonly api.ListedContainer[],

@@ -5,7 +5,8 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { api } from '../../base/core/index.ts';
-import { get, type Live } from '../live.ts';
+import { get } from '../http.ts';
+import type { Live } from '../live.ts';
 import type { Proof } from '../model/allowed-since.ts';
 import { adviceFor, explainDecisions } from '../model/advice.ts';
 import { flowOutcome, flowPortText, momentText, requestText } from '../model/flow-text.ts';

@@ -15,7 +15,7 @@ import {
   openPorts,
   type Project,
   scopeOf,
-  shortPort,
+  portTexts,
   subjectName,
 } from '../model/server.ts';
 import {
@@ -37,6 +37,7 @@ import { EntryLink, newestFirst } from './review.tsx';
 /** The status compares the agent's state with the kernel, and the firewall looks at every process. */
 export const SLOW_POLL_MS = 15_000;
 const NEWEST_ENTRIES = 3;
+const MAX_NAMED = 3;
 const DAY_MS = 86_400_000;
 
 type Scopes = readonly api.ProtectedScope[];
@@ -58,18 +59,28 @@ function Problems(): JSX.Element {
   );
 }
 
+function namesText(scopes: Scopes): string {
+  const names = scopes.flatMap(({ name }) => (name === '*' ? [] : name));
+  return names.length > MAX_NAMED ? `${names.length} projects and containers` : names.join(', ');
+}
+
 /** Leads from a new host to learning, and from there to enforced rules. */
 function NextStep({ scopes }: { scopes: Scopes }): JSX.Element | null {
   const { canChange } = useChanges();
   const learning = scopes.filter(({ state, until }) => state === 'learning' && until === undefined);
-  if (scopes.some(({ state }) => state === 'enforced') || (scopes.length > 0 && learning.length === 0))
-    return null;
+  // The scope * stays in learning for later projects, so it alone does not count once others are enforced.
+  const hasEnforced = scopes.some(({ state }) => state === 'enforced');
+  if (scopes.length > 0 && !learning.some(({ name }) => name !== '*' || !hasEnforced)) return null;
   const since = learning.map((scope) => scope.since).toSorted()[0];
   const isEarly = since !== undefined && Date.now() - Date.parse(since) < DAY_MS;
   return (
     <section class="card step">
       <div class="grow">
-        <h2>{since ? 'weir is learning' : 'Protect this server'}</h2>
+        <h2>
+          {since
+            ? `weir is learning${hasEnforced ? ` for ${namesText(learning)}` : ''}`
+            : 'Protect this server'}
+        </h2>
         {since ? (
           <p>
             It began <Time value={since} />. Use your services for some days, also their rare jobs, and
@@ -153,17 +164,20 @@ function ContainerRow({
   const subject = subjectName(container);
   const hasTwin = list.containers.some((each) => each !== container && subjectName(each) === subject);
   const denials = ingress.denials + egress.denials;
-  const published = [...new Set(ports.map(({ hostPort, protocol }) => shortPort(hostPort, protocol)))];
   const details = [
     ...(list.containers.some((each) => each.node !== node) ? [`on ${node}`] : []),
-    ...(published.length > 0 ? [`port ${published.join(', ')}`] : []),
+    ...portTexts(ports),
     ...containerNotes({ ...container, advice: [] }, list.cuts),
   ];
   return (
     <tr>
       <th scope="row">
         <a href={containerLink(subject)}>{hasTwin || service === '' ? name : service}</a>
-        {denials > 0 && <span class="denials">{counted(denials, 'denial')}</span>}
+        {denials > 0 && (
+          <span class="denials" title="in the last hour">
+            {counted(denials, 'denial')}
+          </span>
+        )}
         {details.length > 0 && <div class="muted">{details.join(' · ')}</div>}
       </th>
       <td>
