@@ -2,7 +2,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 
-/** The same width as in map.css. */
+/** The same width as in map.css and flows.css. */
 const NARROW = '(width < 700px)';
 
 export function useIsNarrow(): boolean {

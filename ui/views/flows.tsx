@@ -15,7 +15,7 @@ import { rowFilter } from '../model/row-filter.ts';
 import { Explanation, NOW_ALLOWED } from './explanation.tsx';
 import { Badge, Choice, Empty, Head, Panel, Snippet, TextField, type ViewProps } from '../parts.tsx';
 
-/** The height of a row in pixels, which must match map.css. */
+/** The height of a row in pixels, which must match flows.css. */
 const ROW_HEIGHTS = { wide: 34, narrow: 76 };
 /** The number of rows that are drawn beyond each end of the visible ones, so that scrolling shows no gap. */
 const SPARE_ROWS = 8;
