@@ -87,7 +87,7 @@ export class Logins {
 
   /** Sets a role's password, or removes it if it is undefined. Resolves to the logins that this has ended. */
   async setPassword(role: api.PageRole, password: string | undefined): Promise<api.PageLogin[]> {
-    using _lock = await this.#locks.hold('state');
+    using _ = await this.#locks.hold('state');
     const hash = password === undefined ? undefined : await this.#hashNew(role, password);
     const ended = await this.#endWhere((login) => login.role === role, {
       ...this.#state.passwords,
@@ -105,7 +105,7 @@ export class Logins {
     );
     const { passwords } = this.#state;
     const role = await this.#findRole(password, passwords);
-    using _lock = await this.#locks.hold('state');
+    using _ = await this.#locks.hold('state');
     // The password may have been replaced while it was checked.
     if (role === undefined || passwords[role] !== this.#state.passwords[role])
       throw loginRequired('wrong password');
@@ -122,7 +122,7 @@ export class Logins {
 
   /** Ends the login with this ID, or all without one. Resolves to those that have ended. */
   async end(id?: string): Promise<api.PageLogin[]> {
-    using _lock = await this.#locks.hold('state');
+    using _ = await this.#locks.hold('state');
     return await this.#endWhere((login) => id === undefined || login.id === id, this.#state.passwords);
   }
 
@@ -141,7 +141,7 @@ export class Logins {
 
   /** Checks one password at a time, so that many attempts take neither much memory nor all threads for file access. */
   async #findRole(password: string, passwords: LoginState['passwords']): Promise<api.PageRole | undefined> {
-    using _lock = await this.#locks.hold('scrypt');
+    using _ = await this.#locks.hold('scrypt');
     for (const role of ROLES) if (await matchesPassword(password, passwords[role])) return role;
     return undefined;
   }

@@ -48,7 +48,7 @@ export class PermanentPage {
 
   /** Starts or stops the server, as the passwords require. Resolves when it has stopped, and does not wait for a start. */
   async update(): Promise<void> {
-    using _lock = await this.#lock.hold('server');
+    using _ = await this.#lock.hold('server');
     const {
       config: { pageListen },
       logins,
