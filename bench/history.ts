@@ -127,7 +127,7 @@ async function fill(folder: string, count: number): Promise<void> {
   await history.save(true);
 }
 
-const megabytesOf = (pid: number): number =>
+export const megabytesOf = (pid: number): number =>
   Number(readFileSync(`/proc/${pid}/statm`, 'utf8').split(' ')[1]) / 256;
 
 /** Gives the agent a full history while `use` runs. That gets the agent's megabytes without the history. */
@@ -135,6 +135,7 @@ export async function withHistory<T>(
   testbed: Testbed,
   count: number,
   use: (megabytes: number) => Promise<T>,
+  flags: string[] = [],
 ): Promise<T> {
   const { host } = testbed;
   const folder = join(host.machine.folder, 'history');
@@ -144,7 +145,7 @@ export async function withHistory<T>(
   await host.killAgent();
   await host.run(['sh', '-c', `rm -r /var/lib/weir/history; cp -a ${folder} /var/lib/weir`]);
   rmSync(folder, { recursive: true });
-  await testbed.restartAgent(['--history-size', String(SIZE_MB)]);
+  await testbed.restartAgent(['--history-size', String(SIZE_MB), ...flags]);
   const result = await use(without);
   await host.killAgent();
   await host.run(['rm', '-r', '/var/lib/weir/history']);

@@ -25,6 +25,7 @@ import { floatingFailover } from './floating-failover.ts';
 import { floating } from './floating.ts';
 import { flows } from './flows.ts';
 import { clusterFootprint, footprint } from './footprint.ts';
+import { page } from './page.ts';
 import { protect } from './protect.ts';
 import { history } from './history.ts';
 import { hostStack } from './host-stack.ts';
@@ -101,6 +102,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   handshakes: { run: handshakes, rounds: 7 },
   sandbox: { run: sandbox, rounds: 7 },
   ui: { run: ui, rounds: 5 },
+  page: { run: page, rounds: 5 },
   'block-domains': { run: blockDomains, rounds: 11 },
   'block-import': { run: blockImport, rounds: 7 },
   'stalls-set': { run: setStalls, rounds: 3 },
@@ -136,6 +138,7 @@ const IPV4_ONLY = new Set([
   'block-xdp',
   'cni-add',
   'ui',
+  'page',
   ...['dockerd-restart', 'plugin-calls', 'published-port', 'service', 'service-count', 'between-hosts'],
   ...['cluster-footprint', 'convergence', 'dns-denial', 'dns-rules', 'outside-stream', 'docker-api'],
   'requests',

@@ -1,6 +1,6 @@
 /** Private Docker hosts for benchmarks. */
 export { callApi, setPolicy } from './lab/api.ts';
-export { visit, type Visit } from './lab/browser.ts';
+export { visit, type Visit, visitPermanent } from './lab/browser.ts';
 export { ClusterLab } from './lab/cluster-lab.ts';
 export { compile } from './lab/compile.ts';
 export { FLOATING, onlyHolder, startFloatingSite } from './lab/floating-lab.ts';

@@ -7,7 +7,7 @@ import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import type { api } from '../base/core/index.ts';
 import { linkTo, useAddress } from './address.ts';
 import { ChangesProvider } from './changes.tsx';
-import { errorMessage, get, loginEvents, open, type Session } from './http.ts';
+import { errorMessage, get, loginEvents, post, type Session } from './http.ts';
 import type { Live } from './live.ts';
 import { clockText, counted } from './model/flow-text.ts';
 import { Empty } from './parts.tsx';
@@ -134,8 +134,7 @@ function Tabs({ current }: { current: string }): JSX.Element {
 
 /** Loads the page again afterwards, so that nothing of the server stays in the browser. */
 function logOut(): void {
-  const headers = { 'content-type': 'application/json', 'weir-page': '1' };
-  void open('logout', { method: 'POST', headers, body: '{}' }).finally(() => location.reload());
+  void post('logout', {}).finally(() => location.reload());
 }
 
 function Frame({ live, session }: { live: Live; session: Session }): JSX.Element {

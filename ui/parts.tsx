@@ -144,7 +144,7 @@ export function More<T>({
     <>
       {items.slice(0, count).map((item) => show(item))}
       {items.length > count && (
-        <button class="link more" onClick={() => setCount(count + 10 * limit)}>
+        <button class="link show-more" onClick={() => setCount(count + 10 * limit)}>
           Show more ({(items.length - count).toLocaleString('en')})
         </button>
       )}

@@ -13,7 +13,7 @@ import { isDropped, isNameRefused } from './denials.ts';
 import { LabHost, WEIR } from './host.ts';
 import { isLong, lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
-import { entryId, fetches, PUBLIC, ROUTER, startService, startSites } from './protect-lab.ts';
+import { decide, entryId, fetches, PUBLIC, ROUTER, startService, startSites } from './protect-lab.ts';
 import { until } from './run.ts';
 
 const [WEB, DB, network] = ['shop-web-1', 'shop-db-1', 'shop_default'];
@@ -37,12 +37,12 @@ const { test } = lab(
     writeFileSync((webhooks = join(host.machine.folder, 'webhooks')), `ntfy http://${ROUTER}:9000/\n`, {
       mode: 0o600,
     });
-    const [outside] = await Promise.all([
-      startSites(lan, host),
+    await Promise.all([
       host.agent([...browser.flags, '--notify-file', webhooks]),
       importLabImage(host),
       host.docker('network', 'create', network),
     ]);
+    const outside = await startSites(lan, host);
     outside.background([process.execPath, '-e', NTFY]).stdout!.on('data', (data) => (links += data));
     await host.run([
       'sh',
@@ -145,6 +145,17 @@ test('a denial is allowed for an hour, undone, and then denied', async (host) =>
   await message().getByText('Denied').waitFor();
   await entry.waitFor({ state: 'detached' });
   assert.match(await host.weir('protect'), /deny db@shop:81\/tcp/);
+});
+
+test('a connection is one row with its lookup, and a denial says when it is allowed without new traffic', async (host) => {
+  await open('view=flows&from=web&to=db&verdict=allowed');
+  await shows('with lookup');
+  assert.ok(await isNameRefused(host, WEB, 'backup.example'));
+  await decide(host, 'allow', 'denied shop/web backup.example 443/tcp');
+  await open('view=flows&search=backup.example');
+  await browser.page.getByText('backup.example').first().tap();
+  await shows('The rules allow it now');
+  await assertAccessible(browser.page);
 });
 
 test('a container shows its contacts and its rules, and can be cut off', async (host) => {

@@ -59,8 +59,9 @@ ui.test('the map shows a denial live, and the rule that it offers allows the con
   await host.run(['sh', '-c', command.replace('sudo weir', WEIR)]);
   await answered(host, 'tool', '200');
   await page.keyboard.press('Escape');
-  await page.locator('.edge.denied:focus').waitFor();
+  await page.locator('.edge:focus').waitFor();
   await edge('tool to web, port 80, allowed').waitFor();
+  await edge('tool to web, port 80, now allowed').waitFor();
 });
 
 ui.test('a drag moves the map and selects nothing, and a key fits it again', async () => {
@@ -85,7 +86,7 @@ ui.test('a box can be hidden and shown again', async () => {
   await edge('tool to web').first().waitFor({ state: 'detached' });
   await edge('api to web, port 80, allowed').waitFor();
   await page.getByRole('button', { name: 'Show 1 hidden' }).click();
-  await edge('tool to web, port 80, denied').waitFor();
+  await edge('tool to web, port 80, now allowed').waitFor();
 });
 
 ui.test('the flow table keeps its filters in the address, and a path stays text', async (host) => {
@@ -171,8 +172,8 @@ ui.test.long(
     // a plugin was killed, which costs the newest history
     if (agent instanceof AgentProcess) {
       await edge('api to web, port 80, allowed').waitFor();
-      await edge('tool to web, port 80, denied').press('Enter');
-      await page.getByText(`-l weir.ingress='api:80 GET /, tool:80/tcp'`).waitFor();
+      await page.getByRole('button', { name: /tool to web, port 80, (denied|now allowed)/ }).press('Enter');
+      await page.getByText('The rules allow it now').waitFor();
     }
     assert.deepEqual(errors, []);
   },

@@ -43,6 +43,16 @@ test('a connection is one row with its lookups and requests, also if an answer c
   assert.deepEqual(rows(flows, { port: '53' }), []);
 });
 
+test("the lookup of a container joins the connection to its answer's address", () => {
+  const dns = { query: 'db', type: 'A', addresses: [db.ip] };
+  const flows = [
+    allowed(app(1), resolver, { protocol: 'UDP', type: 'dns', dns }),
+    ...lookup(2, 'db', 'AAAA'),
+    allowed(app(3), db),
+  ];
+  assert.deepEqual(rows(flows), ['4 allowed db: with lookup']);
+});
+
 test('a lookup keeps its row if it is denied, old, or for another name or client', () => {
   const refused = [1, 2].map((port) => denied(app(port), resolver, { dnsName: 'a.test' }));
   assert.deepEqual(rows([...refused, allowed(app(3), server)]), [

@@ -4,7 +4,7 @@
  * request. These are the "parts" of its row.
  *
  * Flows with the same addresses and ports belong together. A lookup has its own row until the client connects to that
- * name. A denied lookup keeps its row, and so does each further denied request of a connection.
+ * name, or to an address of its answer. A denied lookup keeps its row, and so does each further denied request of a connection.
  */
 // past the index: the index needs Node.js
 import { refusedName } from '../../policy/advice/peers.ts';
@@ -111,7 +111,7 @@ function append(target: ConnectionRow, parts: readonly Row[]): void {
 export class ConnectionRows {
   #rows: ConnectionRow[] = [];
   readonly #bySocket = new Map<string, ConnectionRow>();
-  /** The newest row that has looked up a name or connected to it, by `nameKey`. */
+  /** The newest row that has looked up a name or connected to it, by `nameKey`. The addresses of an answer count as names. */
   readonly #byName = new Map<string, ConnectionRow>();
 
   /** Returns the rows, the newest first. */
@@ -122,7 +122,7 @@ export class ConnectionRows {
   add(row: Row): void {
     const target = this.#rowOfSocket(row);
     const name = lookedUpName(row);
-    if (name !== undefined) this.#joinLookup(target, row, name);
+    if (name !== undefined) this.#joinByAnswer(this.#joinLookup(target, row, name), row);
     else if (target.parts.length === 1) this.#takeLookups(target, row);
   }
 
@@ -144,23 +144,33 @@ export class ConnectionRows {
     return target;
   }
 
-  /** Moves a query to the row that has just looked up the same name or connected to it, if there is one. */
-  #joinLookup(own: ConnectionRow, row: Row, name: string): void {
+  /** Moves a query to the row that has just looked up the same name or connected to it, if there is one. Returns its row. */
+  #joinLookup(own: ConnectionRow, row: Row, name: string): ConnectionRow {
     const key = nameKey(row, name, own.lead.outcome);
     const earlier = this.#byName.get(key);
     // the time counts from the start of the row, so that a client that repeats a query gets new rows
     const isRecent = earlier !== undefined && Math.abs(row.ms - earlier.ms) <= LOOKUP_MS;
-    if (isRecent && earlier !== own && hasRoom(earlier, row, LOOKUP_MS)) append(earlier, own.parts.splice(0));
-    else keep(this.#byName, key, own, MAX_KEYS);
+    if (isRecent && earlier !== own && hasRoom(earlier, row, LOOKUP_MS)) {
+      append(earlier, own.parts.splice(0));
+      return earlier;
+    }
+    keep(this.#byName, key, own, MAX_KEYS);
+    return own;
+  }
+
+  /** Lets a connection find its lookup by address, because a flow to a container or service has no DNS name. */
+  #joinByAnswer(own: ConnectionRow, row: Row): void {
+    for (const address of row.outcome === 'allowed' ? (row.flow.dns?.addresses ?? []) : [])
+      keep(this.#byName, nameKey(row, address, 'allowed'), own, MAX_KEYS);
   }
 
   /** Moves the allowed lookups of a new connection's server to the connection's row. */
   #takeLookups(own: ConnectionRow, row: Row): void {
-    const { dnsNames = [], port } = row.flow.destination;
-    for (const name of port === DNS_PORT ? [] : dnsNames) {
+    const { dnsNames = [], ip, port } = row.flow.destination;
+    for (const name of port === DNS_PORT ? [] : [...dnsNames, ip]) {
       const key = nameKey(row, name, 'allowed');
       const lookup = this.#byName.get(key);
-      const isUnused = lookup !== undefined && lookedUpName(lookup.lead) !== undefined;
+      const isUnused = lookup !== undefined && lookup !== own && lookedUpName(lookup.lead) !== undefined;
       if (isUnused && Math.abs(row.ms - lookup.ms) <= LOOKUP_MS) append(own, lookup.parts.splice(0));
       keep(this.#byName, key, own, MAX_KEYS);
     }

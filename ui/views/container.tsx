@@ -119,9 +119,9 @@ function Member({
     .filter(({ containerId }) => containerId === id)
     .flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].filter(Boolean));
   const facts = {
-    Container: `${name} on ${node}`,
     Incoming: <State state={ingress.state} />,
     Outgoing: <State state={egress.state} />,
+    Container: `${name} on ${node}`,
     Networks: networks.join(', '),
     Addresses: addresses.join(', '),
     Published: [...new Set(ports.map(portText))].join('; '),
@@ -223,15 +223,16 @@ function Traffic({
       <section class="card">
         <div class="top">
           <h2>Traffic</h2>
-          <div class="buttons">
-            <TextField address={address} name="search" label="Search" />
-            <Choice address={address} name="hours" label="Last" options={PERIODS} />
-          </div>
+          <Choice address={address} name="hours" label="Last" options={PERIODS} />
         </div>
         {read.value ? <Chart activity={read.value} /> : <Loading read={read} />}
         <p class="muted fine">{sentences(read.value?.coverage ?? [])}</p>
       </section>
-      <div class="pair loose">
+      <div class="top heading">
+        <h2>Contacts and rules</h2>
+        <TextField address={address} name="search" label="Search" />
+      </div>
+      <div class="pair">
         <div>
           {edges && <Contacts title="It contacts" groups={groupContacts(edges, name, 'client', search)} />}
         </div>

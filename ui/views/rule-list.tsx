@@ -46,7 +46,7 @@ export function RuleLines({
       {sorted.map(({ direction, effect, text, origin, until }) => (
         <li>
           <span class={`verb ${LOOKS[effect]}`}>{VERBS[effect][direction]}</span>
-          <code>{text}</code>
+          <code>{text.split(/(?=[:@])/).flatMap((part) => [part, <wbr />])}</code>
           <span class="muted origin">
             {hasOrigin && origin}
             {until && (
