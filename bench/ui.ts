@@ -19,7 +19,8 @@ const PER_SECOND = 500;
 const LOAD_MS = 5000;
 const ANSWERS: Record<string, unknown> = {
   '/v1/endpoints?scope=cluster': { endpoints: [], unavailable: [] },
-  '/v1/policy': { rules: [] },
+  '/v1/review': { entries: [], unavailable: [] },
+  '/v1/status': { state: 'ok', components: {} },
 };
 
 /** Resolves to the longest time between two frames, in milliseconds. */

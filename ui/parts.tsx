@@ -121,6 +121,22 @@ export function State({ state }: Pick<api.ContainerDirection, 'state'>): JSX.Ele
   return <span class={`badge ${looks[state] ?? ''}`}>{state}</span>;
 }
 
+/** Shows values below their titles, and leaves out empty ones. */
+export function Facts({ facts }: { facts: Record<string, string | JSX.Element> }): JSX.Element {
+  return (
+    <dl class="facts">
+      {Object.entries(facts)
+        .filter(([, value]) => value !== '')
+        .map(([title, value]) => (
+          <div>
+            <dt>{title}</dt>
+            <dd>{value}</dd>
+          </div>
+        ))}
+    </dl>
+  );
+}
+
 export function Time({ value }: { value: string }): JSX.Element {
   return (
     <time dateTime={value} title={new Date(value).toLocaleString()}>

@@ -87,7 +87,7 @@ export const CHANGES: ReadonlyMap<string, Change> = new Map<string, Change>([
   [
     'v1/policy/revert',
     (client, { revision }: { revision: number }) =>
-      client.call('revertPolicy', { query: { revision: Number(revision) } }),
+      client.call('revertPolicy', { query: { revision: revision } }),
   ],
   ['v1/protection', (client, body: api.ProtectionRequest) => client.call('changeProtection', { body })],
   ['v1/review', (client, body: api.ReviewDecision) => client.call('decideReview', { body })],

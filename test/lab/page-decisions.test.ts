@@ -154,7 +154,7 @@ test('a connection is one row with its lookup, and a denial says when it is allo
   await decide(host, 'allow', 'denied shop/web backup.example 443/tcp');
   await open('view=flows&search=backup.example');
   await browser.page.getByText('backup.example').first().tap();
-  await shows('The rules allow it now');
+  await shows('The rules allow this name on port 443 now');
   await assertAccessible(browser.page);
 });
 

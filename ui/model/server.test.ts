@@ -10,6 +10,7 @@ import {
   openPorts,
   portTexts,
   scopeOf,
+  stillLearning,
 } from './server.ts';
 
 function container(name: string, more: object = {}, state = 'open'): api.ListedContainer {
@@ -99,6 +100,19 @@ test('the narrowest scope applies', () => {
     ['shop/web', 'shop/db', 'tool'].map((name) => scopeOf(name, scopes)?.name),
     ['shop/web', 'shop', '*'],
   );
+});
+
+test('a later project waits to be enforced too, but not one that learns for a limited time', () => {
+  const scopes = [
+    { name: '*', since: '1' },
+    { name: 'blog', since: '0', until: '9' },
+  ] as api.ProtectedScope[];
+  const all = [
+    container('wiki-db-1', {}, 'learning'),
+    container('blog-db-1', {}, 'learning'),
+    container('tool'),
+  ];
+  assert.deepEqual(stillLearning(all, scopes), { names: ['wiki'], since: '1' });
 });
 
 test('the bridges are turned on only for all containers, or if a named one is on a bridge', () => {

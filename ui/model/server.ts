@@ -124,6 +124,23 @@ export function scopeOf(name: string, scopes: readonly api.ProtectedScope[]): ap
     .find(Boolean);
 }
 
+/** Returns the projects and containers that learn until the user enforces them, and when the first one began. */
+export function stillLearning(
+  containers: readonly api.ListedContainer[],
+  scopes: readonly api.ProtectedScope[],
+): { names: string[]; since: string | undefined } {
+  const learning = containers.flatMap((each) => {
+    const scope = scopeOf(subjectName(each), scopes);
+    const isWaiting =
+      [each.ingress.state, each.egress.state].includes('learning') && scope?.until === undefined;
+    return isWaiting && scope ? { name: each.project || each.name, since: scope.since } : [];
+  });
+  return {
+    names: [...new Set(learning.map(({ name }) => name))].toSorted(),
+    since: learning.map(({ since }) => since).toSorted()[0],
+  };
+}
+
 /** Returns the hosts on which the rules on Docker's bridges must be turned on for these names, or for all containers. */
 export function hostsWithoutRules(
   previews: readonly api.BridgesPreview[],

@@ -12,6 +12,7 @@ import { containerNotes, membersOf, scopeOf, shortPort, subjectName } from '../m
 import {
   Badge,
   Choice,
+  Facts,
   Loading,
   More,
   Notes,
@@ -24,7 +25,7 @@ import {
 } from '../parts.tsx';
 import { useRead } from '../reads.ts';
 import { BlockButton, CutButton, ProtectButton } from './proposals.tsx';
-import { EntryLink, newestFirst } from './review.tsx';
+import { EntryLink, byUrgency } from './review.tsx';
 import { Chart } from './chart.tsx';
 import { RuleLines } from './rule-list.tsx';
 
@@ -128,17 +129,7 @@ function Member({
   };
   return (
     <>
-      <dl class="facts">
-        {Object.entries(facts).map(
-          ([title, value]) =>
-            value !== '' && (
-              <div>
-                <dt>{title}</dt>
-                <dd>{value}</dd>
-              </div>
-            ),
-        )}
-      </dl>
+      <Facts facts={facts} />
       <Notes texts={containerNotes(container, cuts)} />
     </>
   );
@@ -196,7 +187,7 @@ function Waiting({ name }: { name: string }): JSX.Element | null {
         To review <span class="count">{entries.length}</span>
       </h2>
       <More
-        items={newestFirst(entries)}
+        items={byUrgency(entries)}
         limit={3}
         show={(entry) => (
           <EntryLink key={entry.id} entry={entry} href={linkTo({ view: 'review', entry: entry.id })} />
@@ -229,7 +220,7 @@ function Traffic({
         <p class="muted fine">{sentences(read.value?.coverage ?? [])}</p>
       </section>
       <div class="top heading">
-        <h2>Contacts and rules</h2>
+        <h2>Contacts</h2>
         <TextField address={address} name="search" label="Search" />
       </div>
       <div class="pair">

@@ -5,6 +5,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { api } from '../../base/core/index.ts';
+import { linkTo } from '../address.ts';
 import { get } from '../http.ts';
 import type { Live } from '../live.ts';
 import type { Proof } from '../model/allowed-since.ts';
@@ -13,12 +14,28 @@ import { flowOutcome, flowPortText, momentText, requestText } from '../model/flo
 import { flowParties, partyTitle } from '../model/party.ts';
 import { labelFlags, rulesText, serviceLines } from '../model/quote.ts';
 import { traceDenial, traceRequest } from '../model/trace-request.ts';
-import { Badge, Snippet } from '../parts.tsx';
+import { Badge, More, Snippet } from '../parts.tsx';
+import { useRead } from '../reads.ts';
+import { EntryLink } from './review.tsx';
 
 const TRACE_MS = 5000;
 
 const readTrace = (request: api.TraceRequest): Promise<api.TraceResult> =>
   get(`v1/policy/trace?request=${encodeURIComponent(JSON.stringify(request))}`);
+
+/** Links to the entries of the review with the ends of a flow, where one click decides. */
+function Entries({ flow }: { flow: api.Flow }): JSX.Element {
+  const [from, to] = flowParties(flow).map(partyTitle);
+  const entries = useRead<api.Review>('v1/review').value?.entries ?? [];
+  const own = entries.filter(({ client, server }) => client === from && server === to);
+  return (
+    <More
+      items={own}
+      limit={3}
+      show={(entry) => <EntryLink entry={entry} href={linkTo({ view: 'review', entry: entry.id })} />}
+    />
+  );
+}
 
 function Remedy({ flow }: { flow: api.Flow }): JSX.Element {
   const [from, to] = flowParties(flow);
@@ -30,6 +47,7 @@ function Remedy({ flow }: { flow: api.Flow }): JSX.Element {
   return (
     <>
       {[rules, label, commands].some(Boolean) && <h4>To allow it</h4>}
+      <Entries flow={flow} />
       {commands?.map(({ title, text }) => (
         <Snippet title={title} text={text} />
       ))}

@@ -16,9 +16,9 @@ const MODES = {
 const KINDS = {
   process: 'process',
   'host-network': "container on the host's network",
-  published: "published; the container's rules apply too",
-  service: "service; the containers' rules apply too",
-  docker: "published by Docker; the container's rules apply too",
+  published: 'container',
+  service: 'service',
+  docker: 'container',
   kernel: 'kernel',
 };
 
@@ -50,7 +50,10 @@ export function Firewall(): JSX.Element {
       <Notes texts={[...(waiting ? [waiting] : []), ...notes]} />
       <section class="card">
         <h2>The firewall of this host</h2>
-        <p class="muted">{hasRules ? MODES[mode] : 'It has no rules, so it closes no port.'}</p>
+        <p class="muted">
+          {hasRules ? MODES[mode] : 'It has no rules, so it closes no port.'} The rules of a container or
+          service can admit fewer clients than shown here.
+        </p>
         {ports.map((port) => (
           <Port {...port} />
         ))}

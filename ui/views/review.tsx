@@ -30,8 +30,9 @@ import { ProtectedRules, UndoDecision } from './rule-list.tsx';
 
 type Entry = api.ReviewEntry;
 
-export const newestFirst = (entries: readonly Entry[]): Entry[] =>
-  entries.toSorted((a, b) => b.firstSeen.localeCompare(a.firstSeen));
+/** Sorts denials first, because something may be broken, and then the newest first. */
+export const byUrgency = (entries: readonly Entry[]): Entry[] =>
+  entries.toSorted((a, b) => a.kind.localeCompare(b.kind) || b.firstSeen.localeCompare(a.firstSeen));
 
 function Kind({ kind }: Pick<Entry, 'kind'>): JSX.Element {
   return kind === 'denied' ? <Badge outcome="denied" /> : <span class="badge learning">new</span>;
@@ -250,7 +251,7 @@ export function ReviewView({ address }: ViewProps): JSX.Element {
               <h2>{entries.length.toLocaleString('en')} to review</h2>
               <TextField address={address} name="search" label="Search" />
             </div>
-            <More items={newestFirst(found)} limit={100} show={link} />
+            <More items={byUrgency(found)} limit={100} show={link} />
           </section>
         )}
         <Decisions rules={rules} />

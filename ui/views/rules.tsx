@@ -111,7 +111,7 @@ function InForce({ address }: ViewProps): JSX.Element {
 const TABS = [
   { name: '', title: 'In force', Tab: InForce },
   { name: 'history', title: 'History', Tab: Revisions },
-  { name: 'firewall', title: 'Host firewall', Tab: Firewall },
+  { name: 'firewall', title: 'Firewall', Tab: Firewall },
   { name: 'blocks', title: 'Block lists', Tab: BlockLists },
   { name: 'suggested', title: 'Suggested', Tab: SuggestionsView },
 ] as const;

@@ -1,6 +1,6 @@
 /**
  * The first screen: the server's projects with all containers as `weir ps` has them, the ports that are open to everyone,
- * the newest entries of the review, and any problem of `weir status`. It leads to the next step of the protection.
+ * the most urgent entries of the review, and any problem of `weir status`. It leads to the next step of the protection.
  */
 import type { JSX } from 'preact';
 import type { api } from '../../base/core/index.ts';
@@ -16,6 +16,7 @@ import {
   type Project,
   scopeOf,
   portTexts,
+  stillLearning,
   subjectName,
 } from '../model/server.ts';
 import {
@@ -32,7 +33,7 @@ import {
 } from '../parts.tsx';
 import { useRead } from '../reads.ts';
 import { ProtectButton } from './proposals.tsx';
-import { EntryLink, newestFirst } from './review.tsx';
+import { EntryLink, byUrgency } from './review.tsx';
 
 /** The status compares the agent's state with the kernel, and the firewall looks at every process. */
 export const SLOW_POLL_MS = 15_000;
@@ -59,28 +60,27 @@ function Problems(): JSX.Element {
   );
 }
 
-function namesText(scopes: Scopes): string {
-  const names = scopes.flatMap(({ name }) => (name === '*' ? [] : name));
-  return names.length > MAX_NAMED ? `${names.length} projects and containers` : names.join(', ');
+function learningTitle(names: readonly string[], scopes: Scopes): string {
+  if (!scopes.some(({ state }) => state === 'enforced')) return 'weir is learning';
+  return `weir is learning for ${names.length > MAX_NAMED ? `${names.length} projects` : names.join(', ')}`;
 }
 
 /** Leads from a new host to learning, and from there to enforced rules. */
-function NextStep({ scopes }: { scopes: Scopes }): JSX.Element | null {
+function NextStep({
+  scopes,
+  containers,
+}: {
+  scopes: Scopes;
+  containers: api.ListedContainer[];
+}): JSX.Element | null {
   const { canChange } = useChanges();
-  const learning = scopes.filter(({ state, until }) => state === 'learning' && until === undefined);
-  // The scope * stays in learning for later projects, so it alone does not count once others are enforced.
-  const hasEnforced = scopes.some(({ state }) => state === 'enforced');
-  if (scopes.length > 0 && !learning.some(({ name }) => name !== '*' || !hasEnforced)) return null;
-  const since = learning.map((scope) => scope.since).toSorted()[0];
+  const { names, since } = stillLearning(containers, scopes);
+  if (scopes.length > 0 && since === undefined) return null;
   const isEarly = since !== undefined && Date.now() - Date.parse(since) < DAY_MS;
   return (
     <section class="card step">
       <div class="grow">
-        <h2>
-          {since
-            ? `weir is learning${hasEnforced ? ` for ${namesText(learning)}` : ''}`
-            : 'Protect this server'}
-        </h2>
+        <h2>{since ? learningTitle(names, scopes) : 'Protect this server'}</h2>
         {since ? (
           <p>
             It began <Time value={since} />. Use your services for some days, also their rare jobs, and
@@ -112,7 +112,7 @@ function ReviewCard(): JSX.Element {
       </div>
       {entries === undefined && <Loading read={read} />}
       {entries?.length === 0 && <p class="muted">No connection waits for a decision.</p>}
-      {newestFirst(entries ?? [])
+      {byUrgency(entries ?? [])
         .slice(0, NEWEST_ENTRIES)
         .map((entry) => (
           <EntryLink key={entry.id} entry={entry} href={linkTo({ view: 'review', entry: entry.id })} />
@@ -236,7 +236,7 @@ export function ServerView({ live, address }: ViewProps): JSX.Element {
       <Problems />
       <Unavailable hosts={unavailable} what="containers" />
       {list === undefined && <Loading read={read} />}
-      {scopes && containers.length > 0 && <NextStep scopes={scopes} />}
+      {scopes && containers.length > 0 && <NextStep scopes={scopes} containers={containers} />}
       <div class="pair" hidden={list === undefined}>
         <ReviewCard />
         <OpenCard containers={containers} />
