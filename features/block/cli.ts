@@ -42,7 +42,7 @@ const FORCE = 'also block the client of an open SSH connection';
 const ALL_HOSTS = 'make the change on each host of the cluster';
 const ENTRIES = 'addresses, CIDRs, ranges as FIRST-LAST, or domains with their subdomains';
 const DOMAIN_NOTE = `Containers on this host's weir networks cannot resolve blocked domains, nor can those on Docker's bridges
-after \`weir bridges on\`. This does not stop DNS over HTTPS or TLS, a proxy, an alias (CNAME),
+while \`weir bridges\` is on. This does not stop DNS over HTTPS or TLS, a proxy,
 or connections to an address that a container already knows.
 While the agent is stopped, the DNS lookups of all these containers wait for it.
 `;

@@ -42,7 +42,7 @@ type Redirect = RequestsOptions['redirect'];
 /** Each set is that of the egress of the identity with its number. */
 export class MemoryDatapath implements SlotDatapath {
   audit = false;
-  readonly onActivated = new Listeners<[], Promise<void>>();
+  readonly onActivated = new Listeners<[{ isBehindGate: boolean }?], Promise<void>>();
   readonly #maps = fakeMaps();
   readonly object = this.#maps;
   readonly containers: Pick<Endpoint, 'owner' | 'addresses'>[] = [];

@@ -146,6 +146,18 @@ test('the activation of a container in audit mode waits for its slot, which also
   );
 });
 
+test("a container behind the gate of Docker's bridges does not wait for the proxy", async (context) => {
+  const rig = new RequestsRig(context);
+  const requests = await rig.start();
+  await rig.datapath.enforce({ 1: HTTP });
+  const order: string[] = [];
+  await Promise.all([
+    requests.settled().then(() => order.push('proxy')),
+    Promise.all(rig.datapath.onActivated.emit({ isBehindGate: true })).then(() => order.push('container')),
+  ]);
+  assert.deepEqual(order, ['container', 'proxy']);
+});
+
 test('a DNS answer waits until the proxy has its name, and an expired name goes within a minute', async (context) => {
   const rig = new RequestsRig(context);
   await rig.start();

@@ -217,7 +217,11 @@ export class Requests {
       // A failure is ignored here, as in `settled`.
       return this.#lock.run('', () => this.#update('answer')).catch(() => undefined);
     });
-    datapath.onActivated.add(() => this.settled());
+    // A new container on one of Docker's bridges already runs, and loses what it sends until the gate opens. So it does not
+    // wait for the proxy. Its DNS answers do, and the datapath drops its connections to the proxy until then.
+    datapath.onActivated.add((activation) =>
+      activation?.isBehindGate ? Promise.resolve(void this.settled()) : this.settled(),
+    );
     await this.settled();
   }
 

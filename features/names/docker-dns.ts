@@ -189,6 +189,8 @@ class DockerDns {
    * unknown, and the error if it fails.
    */
   #setUp(key: string, client: Client): boolean | KernelError {
+    if (client.onWeir === undefined && this.#options.held.isEarly(client.sandbox, client.address))
+      return false;
     const served = this.#served.get(key) ?? this.#newServedContainer(client);
     if (served === undefined) return this.#countAndCheckLate(client);
     const result =

@@ -6,7 +6,7 @@
  */
 import { randomInt } from 'node:crypto';
 import { KernelError } from '../../base/kernel/index.ts';
-import { type DockerResolvers, isNamespace } from '../../network/datapath/index.ts';
+import { ADMITTED, type DockerResolvers, isNamespace } from '../../network/datapath/index.ts';
 import type { NamesOptions } from './options.ts';
 
 const IDS = 0x1_0000;
@@ -39,6 +39,16 @@ export class HeldQueries {
     } catch (error) {
       if (!(error instanceof KernelError) && isNamespace(path)) throw error;
     }
+  }
+
+  /**
+   * Whether the queries of a container must stay held although it has the endpoint with this address. Docker would
+   * forward them through a port that the gate still closes, and would give up only after seconds.
+   */
+  isEarly(sandbox: string, address: string): boolean {
+    const { endpoints, netlink } = this.#options.datapath;
+    const endpoint = this.#ids.has(sandbox) ? endpoints.withAddress(address) : undefined;
+    return endpoint?.isBridged === true && netlink.link(endpoint.hostInterface)?.group !== ADMITTED;
   }
 
   /** Returns the queries that have waited. Call it once the filters are replaced or detached. */

@@ -42,6 +42,8 @@ export interface Facts {
   seen: Seen;
   /** The lines for the pings that have passed. `seen` has only what has a port. */
   pings: readonly Line[];
+  /** The open entries of the review. */
+  entries: readonly { client: string; server: string; firstSeen: number }[];
 }
 
 export interface Plan {
@@ -186,20 +188,30 @@ function startLearning(
   });
 }
 
+/** Returns when a project or container that has appeared after `--all` was first seen; Infinity if it never was. */
+function firstSeen(selector: Selector, entries: Facts['entries']): number {
+  const name = selectorName(selector);
+  const isOwn = (end: string): boolean => [name, `/${name}`].includes(end) || end.startsWith(`${name}/`);
+  const own = entries.filter(({ client, server }) => isOwn(client) || isOwn(server));
+  return own.reduce((first, entry) => Math.min(first, entry.firstSeen), Infinity);
+}
+
 function* enforce(
   view: PolicyView,
   { targets, known }: { targets: readonly Selector[]; known: readonly Known[] },
   { sinceSeconds, only }: Partial<api.ProtectionRequest>,
-  { now, seen, pings, listed }: Facts,
+  { now, seen, pings, listed, entries }: Facts,
 ): Steps<Plan> {
   const { scopes: former, lines } = view.protection;
   const starts = new Map<Scope | undefined, number>();
   const scopes = targets.flatMap((selector) => {
-    const { state, since = '' } = findScope(former, selector) ?? {};
+    const { state, since = '', selector: outer = selector } = findScope(former, selector) ?? {};
     if (state === 'enforced' && sinceSeconds === undefined) return [];
     const ofLearning = state === 'learning' ? Date.parse(since) : 0;
     const start = sinceSeconds === undefined ? ofLearning : now - sinceSeconds * 1000;
-    const watchedSeconds = Math.floor(Math.max(0, Math.min((now - start) / 1000, seen.coveredSeconds)));
+    const isLater = sinceSeconds === undefined && state === 'learning' && isEverything(outer);
+    const watchedMs = now - Math.max(start, isLater ? firstSeen(selector, entries) : 0);
+    const watchedSeconds = Math.floor(Math.max(0, Math.min(watchedMs / 1000, seen.coveredSeconds)));
     const scope = { selector, state: 'enforced' as const, since: timeText(now), watchedSeconds };
     starts.set(scope, start);
     return scope;

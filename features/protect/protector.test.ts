@@ -39,6 +39,18 @@ test('a dry run reports how long it has watched, and what passes after it is not
   site.expect([WEB_DB], [DB_OUT]);
 });
 
+test('a project that appears later has been watched only since its first connection', async () => {
+  const site = new Site(['shop/web']);
+  await site.protect('learn');
+  site.now += 100_000;
+  site.run('blog/db');
+  site.connect('blog/db api.example 443');
+  site.now += 9_000;
+  const { scopes } = await site.protect('enforce', { dryRun: true });
+  const watched = new Map(scopes.map(({ name, watchedSeconds = 0 }) => [name, watchedSeconds]));
+  assert.ok(watched.get('shop')! >= 109 && [9, 10].includes(watched.get('blog')!), [...watched].join());
+});
+
 test('a repeated command makes no revision, and learning does not open what is enforced', async () => {
   const site = await enforcedSite();
   const { revision } = site.policy;

@@ -223,6 +223,7 @@ export class Protector {
       members,
       seen,
       listed: [],
+      entries,
       pings: pings.flatMap((each) => findChoices(this.view(), each).allow),
     };
   }

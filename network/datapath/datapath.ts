@@ -22,7 +22,7 @@
  * their own (network/subsystems/datapath-parts.ts).
  */
 import { cidrContains, Listeners, parseCidr } from '../../base/core/index.ts';
-import { ConfigFlag, type DatapathObject } from '../../bpf/index.ts';
+import { BridgePhase, ConfigFlag, type DatapathObject } from '../../bpf/index.ts';
 import { CidrIdentities, RESERVED } from '../../base/identity/index.ts';
 import { hasFeature, hasIpv6, Netlink, readChains, readSysctl } from '../../base/kernel/index.ts';
 import { boundAddresses, holdPort, portUser } from '../../base/kernel/index.ts';
@@ -102,8 +102,11 @@ export class Datapath {
    * endpoints, a listener gets their names, and otherwise undefined.
    */
   readonly onLinkChange = new Listeners<[ofEndpoints?: readonly string[]]>();
-  /** Called after an endpoint was activated or the audit mode has changed. Activation waits for the listeners. */
-  readonly onActivated = new Listeners<[], Promise<void>>();
+  /**
+   * Called after an endpoint was activated or the audit mode has changed. Activation waits for the listeners.
+   * `isBehindGate` marks a new container on one of Docker's bridges, which runs meanwhile.
+   */
+  readonly onActivated = new Listeners<[activation?: { isBehindGate: boolean }], Promise<void>>();
   readonly #options: DatapathOptions;
   readonly #devices: EndpointDevices;
   readonly #hostDevice: HostDevice;
@@ -313,7 +316,11 @@ export class Datapath {
     } finally {
       for (const identity of ownerIdentities(before, owner)) this.#releaseIdentity(identity);
     }
-    if (!this.#isRestoring) await Promise.all(this.onActivated.emit());
+    const isBehindGate =
+      isBridged === true &&
+      before === undefined &&
+      this.object.maps.bridges.get(0)?.phase === BridgePhase.PHASE_ENFORCING;
+    if (!this.#isRestoring) await Promise.all(this.onActivated.emit({ isBehindGate }));
   }
 
   /**

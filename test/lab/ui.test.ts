@@ -37,7 +37,7 @@ function answered(host: LabHost, client: string, code: string, path = '/'): Prom
 }
 
 const edge = (name: string) => browser.page.getByRole('button', { name });
-const show = (name: string) => browser.page.getByRole('link', { name, exact: true }).click();
+const show = (name: string | RegExp) => browser.page.getByRole('link', { name, exact: true }).click();
 
 ui.test('the map shows a denial live, and the rule that it offers allows the connection', async (host) => {
   const { page } = browser;
@@ -110,7 +110,7 @@ ui.test('the other views show the host, and offer no change', async () => {
     ['web', 'api:80 GET /'],
     ['Rules', 'label weir.ingress'],
     ['Suggested', 'docker run --name web'],
-    ['Status: Ok', 'ready'],
+    [/^Status: /, 'ready'],
   ] as const) {
     await show(view);
     await page.getByText(text).first().waitFor();
@@ -164,7 +164,7 @@ ui.test.long(
   'a new page has the denials and open connections from before the start of the agent',
   async () => {
     const { page, errors } = browser;
-    await page.getByLabel('Last').selectOption('30 days');
+    await page.getByRole('combobox', { name: 'Last' }).selectOption('30 days');
     await page.reload();
     await page.getByText(/cover only the last .* of 30d/).waitFor();
     await edge('web to tool, port 81, allowed').press('Enter');

@@ -173,6 +173,16 @@ for (const { family, web, webBack, db, client, host, world, partner, unspecified
     );
   });
 
+  test('a query for a neighbour that has stopped is not blamed on a router', () => {
+    const query = packetFrom(web, world.ip).udp();
+    ports.restrict(web, 'egress', { peer: PEER_ANY }, { peer: PEER_DNS });
+    assertVerdict(ports.send(web, query.ethernet({ destination: db.mac })), 'DROP_NOT_ROUTABLE');
+    assertVerdict(
+      ports.send(web, query.ethernet({ destination: '02:42:00:00:00:99' })),
+      'DROP_STALE_OR_UNROUTABLE',
+    );
+  });
+
   test('a third container does not get the packets for one with ingress rules', () => {
     const diverted = syn.ethernet({ destination: client.mac });
     for (const packet of [syn, diverted]) assertVerdict(ports.carry(web, client, packet), 'passes');

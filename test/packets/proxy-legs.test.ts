@@ -1,6 +1,6 @@
 /** Connections with rules on requests: which slot they get, both legs through the proxy, and changes of the rules. */
 import assert from 'node:assert/strict';
-import { ConfigFlag, CtFlag, EndpointFlag } from '../../bpf/index.ts';
+import { CtFlag, EndpointFlag } from '../../bpf/index.ts';
 import type { RequestEntry, SlotKey } from '../../bpf/index.ts';
 import { CASTS, GATEWAY } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
@@ -75,10 +75,6 @@ function start(rig: Rig): void {
   onePort(rig);
   rig.configure({ proxy: rig.ifindex(fromProxy.device) });
   slots({ ingress: 1 }, { ingress: 2 }, { ingress: 3 }, { egress: 1 }, { egress: 2 })(rig);
-}
-
-function migrating(rig: Rig): void {
-  rig.configure({ flags: rig.maps.config.get(0)!.flags | ConfigFlag.CONFIG_MIGRATING });
 }
 
 const after = (...steps: Step[]) => ({ given: inOrder(start, ...steps) });
@@ -258,19 +254,6 @@ for (const cast of CASTS) {
       ofProxy(data),
       'DROP_NO_CONNECTION',
       after(ofDb(1), [leaving(web), syn]),
-    ),
-    caseOf(
-      'the proxy opens no connection during a map migration',
-      ofProxy(syn),
-      'DROP_NO_REQUEST_PROXY',
-      after(ofDb(1), migrating, [leaving(web), syn]),
-    ),
-    gets('a client opens a connection during a map migration', syn, { ingress: 1 }, ofDb(1), migrating),
-    caseOf(
-      'an open connection of the proxy continues during a map migration',
-      ofProxy(data),
-      delivered(data, db),
-      after(connect, migrating),
     ),
     caseOf('the proxy sends nothing but TCP', ofProxy(datagram), 'discarded', after()),
     caseOf(

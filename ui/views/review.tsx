@@ -220,6 +220,10 @@ function Nothing({ isProtected }: { isProtected: boolean }): JSX.Element {
   );
 }
 
+function panelTitle(entry: Entry | undefined): string {
+  return entry === undefined ? 'Entry' : { denied: 'Denied connection', new: 'New connection' }[entry.kind];
+}
+
 export function ReviewView({ address }: ViewProps): JSX.Element {
   const { entry: id, search = '', outside } = address.values;
   const read = useRead<api.Review>(outside ? 'v1/review?outside' : 'v1/review');
@@ -257,11 +261,7 @@ export function ReviewView({ address }: ViewProps): JSX.Element {
         <Decisions rules={rules} />
       </div>
       {id && (
-        <Panel
-          key={id}
-          title={{ denied: 'Denied connection', new: 'New connection', none: 'Entry' }[entry?.kind ?? 'none']}
-          close={close}
-        >
+        <Panel key={id} title={panelTitle(entry)} close={close}>
           {entry ? (
             <EntryDetails entry={entry} close={close} />
           ) : (

@@ -224,49 +224,68 @@ function ProjectCard({
   );
 }
 
+function Containers({
+  list,
+  scopes,
+  address,
+}: { list: api.ContainerList; scopes: Scopes | undefined } & Pick<ViewProps, 'address'>): JSX.Element {
+  const { containers } = list;
+  const restricted = containers.filter((each) => isRestricted(each, containers));
+  return (
+    <>
+      <div class="top heading">
+        <h2>
+          {counted(containers.length, 'container')}{' '}
+          <span class="muted">{restricted.length} restricted in both directions</span>
+        </h2>
+        <TextField address={address} name="search" label="Search" />
+      </div>
+      <div class="projects">
+        {groupProjects(containers, address.values['search']).map((project) => (
+          <ProjectCard key={project.name} project={project} list={list} scopes={scopes} />
+        ))}
+      </div>
+    </>
+  );
+}
+
+function AbsentCuts({ list: { containers, cuts } }: { list: api.ContainerList }): JSX.Element | null {
+  const absent = cuts.filter((name) => !containers.some((each) => each.name === name));
+  if (absent.length === 0) return null;
+  return (
+    <p class="chips">
+      Cut off, but not running:
+      {absent.map((name) => (
+        <a href={containerLink(name)}>{name}</a>
+      ))}
+    </p>
+  );
+}
+
 export function ServerView({ live, address }: ViewProps): JSX.Element {
   const read = useRead<api.ContainerList>('v1/containers');
   const scopes = useRead<api.Protection>('v1/protection', 10_000).value?.scopes;
   const list = read.value;
-  const { containers = [], cuts = [], unavailable = [] } = list ?? {};
-  const projects = groupProjects(containers, address.values['search']);
-  const absent = cuts.filter((name) => !containers.some((each) => each.name === name));
   return (
     <div class="scroll page">
       <Problems />
-      <Unavailable hosts={unavailable} what="containers" />
-      {list === undefined && <Loading read={read} />}
-      {scopes && containers.length > 0 && <NextStep scopes={scopes} containers={containers} />}
-      <div class="pair" hidden={list === undefined}>
-        <ReviewCard />
-        <OpenCard containers={containers} />
-      </div>
-      {list && containers.length === 0 && <NoContainers live={live} isKnown />}
-      {containers.length > 0 && (
-        <div class="top heading">
-          <h2>
-            {counted(containers.length, 'container')}{' '}
-            <span class="muted">
-              {containers.filter((each) => isRestricted(each, containers)).length} restricted in both
-              directions
-            </span>
-          </h2>
-          <TextField address={address} name="search" label="Search" />
-        </div>
-      )}
-      <div class="projects">
-        {list &&
-          projects.map((project) => (
-            <ProjectCard key={project.name} project={project} list={list} scopes={scopes} />
-          ))}
-      </div>
-      {absent.length > 0 && (
-        <p class="chips">
-          Cut off, but not running:
-          {absent.map((name) => (
-            <a href={containerLink(name)}>{name}</a>
-          ))}
-        </p>
+      {list === undefined ? (
+        <Loading read={read} />
+      ) : (
+        <>
+          <Unavailable hosts={list.unavailable} what="containers" />
+          {scopes && list.containers.length > 0 && <NextStep scopes={scopes} containers={list.containers} />}
+          <div class="pair">
+            <ReviewCard />
+            <OpenCard containers={list.containers} />
+          </div>
+          {list.containers.length === 0 ? (
+            <NoContainers live={live} isKnown />
+          ) : (
+            <Containers list={list} scopes={scopes} address={address} />
+          )}
+          <AbsentCuts list={list} />
+        </>
       )}
     </div>
   );

@@ -21,6 +21,15 @@ static __noinline int query_is_direct(struct __sk_buff *skb)
 	return context && client && eth && mac_equal(eth->h_dest, next_mac(client, &context->packet.destination));
 }
 
+/* Whether a frame is for a container or the gateway. Otherwise the client still has the MAC address of a server that has stopped. */
+static __noinline int query_has_router(struct __sk_buff *skb)
+{
+	const struct device *port = port_get(skb->ifindex);
+	const struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
+
+	return port && eth && (mac_equal(eth->h_dest, port->endpoint.gateway_mac) || port_with_mac(port, eth->h_dest));
+}
+
 /* Delivers a query to the agent if rules or block lists need that. Returns 0, a drop reason or DNS_NOT_ANSWERED. */
 static __always_inline int port_dns(struct __sk_buff *skb, struct context *context)
 {
@@ -33,8 +42,9 @@ static __always_inline int port_dns(struct __sk_buff *skb, struct context *conte
 			return DNS_NOT_ANSWERED;
 	} else if (!query_is_direct(skb)) {
 		/* The agent must neither bypass a VPN gateway nor trust its answers. In audit mode, the query passes. */
-		return port_is_open(skb->ifindex, DIRECTION_EGRESS) && !proxy_filters(context) ? DNS_NOT_ANSWERED
-											       : DROP_NOT_ROUTABLE;
+		if (port_is_open(skb->ifindex, DIRECTION_EGRESS) && !proxy_filters(context))
+			return DNS_NOT_ANSWERED;
+		return query_has_router(skb) ? DROP_NOT_ROUTABLE : DROP_STALE_OR_UNROUTABLE;
 	} else if (context->destination.identity == IDENTITY_HOST) {
 		/* The agent does not know which container is behind a port that Docker publishes. */
 		reason = published_decide();
