@@ -143,7 +143,7 @@ function Frame({ live, session }: { live: Live; session: Session }): JSX.Element
   // `live` is changed in place, so a counter makes the page draw again
   const [, setDraws] = useState(0);
   live.onChange = () => current.isLive && setDraws((count) => count + 1);
-  if (current.isLive) live.start();
+  useEffect(() => live.show(current.isLive === true), [current]);
   document.title = `${address.values['name'] ?? current.title} · weir`;
   return (
     <ChangesProvider canChange={session.role === 'admin'}>

@@ -5,7 +5,12 @@ export interface Session {
   role: 'admin' | 'viewer' | null;
   /** False under `weir ui`, whose URL is its only credential. */
   hasLogin: boolean;
+  /** The container through which the browser reaches the page, such as a reverse proxy. */
+  proxy?: string;
 }
+
+/** A proxy that has lost its network leaves a request open for minutes. */
+const ANSWER_MS = 30_000;
 
 /** Gets the event `ended` when the server no longer accepts the login. */
 export const loginEvents = new EventTarget();
@@ -15,8 +20,9 @@ export const errorMessage = (error: unknown): string =>
 
 /** Returns a successful response. Rejects with the server's line otherwise. */
 export async function open(path: string, init?: RequestInit): Promise<Response> {
-  const response = await fetch(path, init).catch(() => {
-    throw new Error('The server of this page does not answer');
+  const response = await fetch(path, { signal: AbortSignal.timeout(ANSWER_MS), ...init }).catch(() => {
+    const doubt = init?.method === 'POST' ? ', so it may or may not have made the change' : '';
+    throw new Error(`The server of this page does not answer${doubt}`);
   });
   if (response.ok) return response;
   if (response.status === 401 && path !== 'login') loginEvents.dispatchEvent(new Event('ended'));

@@ -7,6 +7,7 @@ import type { api } from '../base/core/index.ts';
 import { type Answer, HistoryReader } from './history.ts';
 import { errorMessage, get, open } from './http.ts';
 import { openLinks } from './model/open-links.ts';
+import { traceDenial } from './model/trace-request.ts';
 import { Traffic } from './model/traffic.ts';
 
 const DRAW_MS = 150;
@@ -19,6 +20,8 @@ const POLL_MS = 3000;
  */
 const CONNECTIONS_MS = 30_000;
 const RETRY_MS = 1000;
+/** The number of denials that are traced in one round of polling. */
+const MAX_TRACES = 10;
 
 /** What the page polls about the cluster, apart from traffic. */
 export interface Inventory {
@@ -29,6 +32,9 @@ export interface Inventory {
 }
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+
+const readTrace = (request: api.TraceRequest): Promise<api.TraceResult> =>
+  get(`v1/policy/trace?request=${encodeURIComponent(JSON.stringify(request))}`);
 
 export class Live {
   readonly traffic = new Traffic();
@@ -54,7 +60,9 @@ export class Live {
   readonly silentHosts = new Map<string, string>();
   onChange = (): void => {};
 
-  #isStarted = false;
+  #isShown = false;
+  /** Ends the current reading. Undefined while nobody looks at the data. */
+  #reading: AbortController | undefined;
   #isDrawPending = false;
   #connectionsDueMs = 0;
   /** The host's clock minus the browser's, which may run on another machine. */
@@ -67,13 +75,33 @@ export class Live {
     return Date.now() + this.#clockOffset;
   }
 
-  /** Begins to read. Idempotent. */
-  start(): void {
-    if (this.#isStarted) return;
-    this.#isStarted = true;
-    void this.#follow();
-    void this.#poll();
+  constructor() {
+    document.addEventListener('visibilitychange', () => this.show(this.#isShown));
     setInterval(() => this.#changed(), RATE_MS);
+  }
+
+  /**
+   * Says whether a view needs the data. It is read only then, and only in a visible tab, because a browser has six
+   * connections to a server for all its tabs, and the stream holds one.
+   */
+  show(isShown: boolean): void {
+    this.#isShown = isShown;
+    if (!isShown || document.hidden) {
+      this.#reading?.abort();
+      this.#reading = undefined;
+    } else if (this.#reading === undefined) {
+      const { signal } = (this.#reading = new AbortController());
+      void this.#follow(signal);
+      void this.#poll(signal);
+    }
+  }
+
+  /** Finds out what today's rules say about a denied flow. */
+  async trace(denial: api.Flow): Promise<void> {
+    const startMs = this.now;
+    // A trace fails if a container is gone, and then proves nothing.
+    const verdict = await traceDenial(denial, readTrace).catch(() => undefined);
+    this.traffic.allowedSince.addTrace(denial, verdict, startMs);
   }
 
   #changed(): void {
@@ -85,10 +113,11 @@ export class Live {
     }, DRAW_MS);
   }
 
-  async #poll(): Promise<void> {
-    for (;;) {
-      if (!document.hidden || this.inventory === undefined) await this.#readInventory();
-      if (!document.hidden && Date.now() >= this.#connectionsDueMs) await this.#readConnections();
+  async #poll(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      await this.#readInventory();
+      if (Date.now() >= this.#connectionsDueMs) await this.#readConnections();
+      for (const denial of this.traffic.untraced().slice(0, MAX_TRACES)) await this.trace(denial);
       await sleep(POLL_MS);
     }
   }
@@ -118,6 +147,7 @@ export class Live {
       ]);
       this.inventory = { endpoints, nodes, hosts, status };
       this.traffic.setHosts(nodes);
+      this.traffic.allowedSince.setRevision(Number(status.components['policy']?.details?.['revision'] ?? 0));
       this.inventoryProblem = undefined;
     } catch (error) {
       this.inventoryProblem = errorMessage(error);
@@ -125,15 +155,16 @@ export class Live {
     this.#changed();
   }
 
-  async #follow(): Promise<void> {
-    for (;;) {
+  async #follow(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
       try {
-        const response = await open('v1/flows');
+        const response = await open('v1/flows', { signal });
         await this.#read(response).catch(() => {}); // the next try finds the reason
         this.problem = 'The flows have stopped';
       } catch (error) {
         this.problem = errorMessage(error);
       }
+      if (signal.aborted) return;
       this.connection = 'lost';
       this.#changed();
       await sleep(RETRY_MS);

@@ -35,6 +35,11 @@ export class BlockedNames {
     return this.#findList !== undefined;
   }
 
+  /** Returns the name of the list that blocks a domain, if one does. */
+  listOf(name: string): string | undefined {
+    return this.#findList?.(name);
+  }
+
   /** Sets the lookup in the lists; undefined if they have no domain. */
   use(findList: FindList | undefined): void {
     const wasActive = this.isActive;

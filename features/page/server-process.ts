@@ -64,7 +64,7 @@ async function openPort(listen: ListenAddress): Promise<number> {
   await once(server, 'listening').catch(({ code = 'an error' }: NodeJS.ErrnoException) => {
     throw pageFailed(
       `cannot listen on ${listenText(listen)}: ${LISTEN_PROBLEMS[code] ?? code}`,
-      'choose another page-listen',
+      `choose another page-listen${code === 'EADDRNOTAVAIL' ? ', or wait until Docker has created that gateway' : ''}`,
     );
   });
   return detachListener(server);

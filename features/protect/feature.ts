@@ -27,7 +27,7 @@ import { type AuditedChange, POLICY_KEY, readLargeState } from '../../network/in
 import { monitorSubsystem } from '../../observe/feature.ts';
 import { namedBy } from '../../observe/index.ts';
 import { multiHostSubsystem } from '../multi-host/feature.ts';
-import { learnedNamesSubsystem } from '../names/feature.ts';
+import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
 import { notifySubsystem } from '../notify/feature.ts';
 import { psSubsystem } from '../ps/feature.ts';
 import { lookedUpSubsystem, suggestionsSubsystem } from '../suggest/feature.ts';
@@ -63,6 +63,7 @@ export const protectSubsystem = defineSubsystem({
     networkApiSubsystem,
     monitorSubsystem,
     multiHostSubsystem,
+    dnsSubsystem,
     learnedNamesSubsystem,
     lookedUpSubsystem,
     suggestionsSubsystem,
@@ -83,6 +84,7 @@ export const protectSubsystem = defineSubsystem({
             owner?.containerName ? { name: owner.containerName, labels: owner.labels } : [],
           ),
       withOwnNames: (flow) => withOwnNames(nameSources, flow),
+      blockListOf: (name) => inputs.blockedNames.listOf(name),
       listContainers: async () => (await ps.list()).containers,
       surroundings: () => ({
         hasLabels: config.policyLabels === 'on',

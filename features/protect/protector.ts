@@ -46,6 +46,8 @@ export interface ProtectorSources extends ViewSources, Pick<EntrySources, 'membe
   listContainers(): Promise<api.ListedContainer[]>;
   collectSeen(seconds: number, tolerance?: Tolerance): Promise<Seen>;
   surroundings(): Surroundings;
+  /** Returns the name of this host's block list that has a domain, if one has. */
+  blockListOf(name: string): string | undefined;
   /** Rejects if this host cannot enforce the rules. Otherwise it adds the container names that they use to identities. */
   prepare(rules: readonly Rule[]): Promise<void>;
   historySeconds: number;
@@ -148,6 +150,7 @@ export class Protector {
       planDecision(view, request, {
         now: this.#sources.now(),
         entries: reports.entries,
+        blockListOf: (name) => this.#sources.blockListOf(name),
         preview: (protection) => this.view(withProtection(rules, protection, this.#sources.surroundings())),
       }),
     );

@@ -43,6 +43,7 @@ export class Site {
   #inForce: Rule[] = [];
   readonly protector: Protector;
   readonly seen: SeenConnection[] = [];
+  readonly blocked: string[] = [];
   readonly #declared: DeclaredRules;
 
   constructor(names: string[], mode: PolicyLabelsMode = 'on', laterMs = 0) {
@@ -63,6 +64,7 @@ export class Site {
       rulesOf: (labels) => this.#declared.of(labels),
       members: () => [...this.members.values()],
       withOwnNames: (flow) => flow,
+      blockListOf: (name) => (this.blocked.includes(name) ? 'manual' : undefined),
       listContainers: async () => this.listed,
       collectSeen: async (_seconds, tolerance) => {
         await Promise.all(Array.from(hosts.values(), (answer) => answer().catch(tolerance?.onMissing)));

@@ -316,11 +316,14 @@ export class Datapath {
     } finally {
       for (const identity of ownerIdentities(before, owner)) this.#releaseIdentity(identity);
     }
-    const isBehindGate =
-      isBridged === true &&
-      before === undefined &&
-      this.object.maps.bridges.get(0)?.phase === BridgePhase.PHASE_ENFORCING;
-    if (!this.#isRestoring) await Promise.all(this.onActivated.emit({ isBehindGate }));
+    if (this.#isRestoring) return;
+    await Promise.all(this.onActivated.emit({ isBehindGate: before === undefined && this.#hasGate(key) }));
+  }
+
+  /** Whether an endpoint is on one of Docker's bridges, whose gate holds back its traffic until it is admitted. */
+  #hasGate(key: string): boolean {
+    const { isBridged } = this.endpoints.get(key) ?? {};
+    return isBridged === true && this.object.maps.bridges.get(0)?.phase === BridgePhase.PHASE_ENFORCING;
   }
 
   /**

@@ -44,7 +44,11 @@ export function policyStatus(parts: Sources): api.Component {
     excluded,
     ...parts.extensions.policyWarnings.flatMap((list) => list()),
   ].filter((warning) => warning !== undefined);
-  return { state: warnings.length > 0 ? 'warning' : 'ok', message: [message, ...warnings].join('; ') };
+  return {
+    state: warnings.length > 0 ? 'warning' : 'ok',
+    message: [message, ...warnings].join('; '),
+    details: { revision: policy.revision },
+  };
 }
 
 function unconfirmed({ rollback: { waiting } }: Sources): string | undefined {

@@ -54,7 +54,7 @@ export async function visitPermanent(host: Place, viewport = DESKTOP): Promise<V
   await once(tunnel.listen(0, '127.0.0.1'), 'listening');
   const { port } = tunnel.address() as AddressInfo;
   const url = `http://127.0.0.1:${port}/`;
-  const flags = ['--page-listen', `127.0.0.1:${port}`, '--page-url', url];
+  const flags = ['--page-listen', `0.0.0.0:${port}`, '--page-url', url];
   return { ...(await openBrowser(url, viewport, () => tunnel.close())), flags };
 }
 

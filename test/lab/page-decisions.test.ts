@@ -111,6 +111,48 @@ test('the notification of a new domain opens its entry, where one tap blocks it 
   assert.ok(await isDropped(host, WEB, PUBLIC, 8000), 'also at the address that it knows');
   await undo('Undone');
   await fetches(host, WEB, 'ads.example:8000');
+  await open(`view=review&entry=${await entryId(host, 'new shop/web ads.example 8000/tcp')}`);
+  await button('Block everywhere').tap();
+  await message().getByRole('button', { name: 'Dismiss' }).tap();
+  await button('Undo').tap();
+  await agree(/also unblocks ads\.example/, 'Undo', 'is undone');
+  await fetches(host, WEB, 'ads.example:8000');
+});
+
+test('the page does not cut off the container through which it is reached', async (host) => {
+  const { host: name, origin, port } = new URL(browser.url);
+  const gateway = await host.docker(
+    'network',
+    'inspect',
+    '-f',
+    '{{(index .IPAM.Config 0).Gateway}}',
+    network,
+  );
+  const curl = (path: string, ...flags: string[]) =>
+    host.docker(
+      'exec',
+      WEB,
+      'curl',
+      '-fsS',
+      '-H',
+      `Host: ${name}`,
+      ...flags,
+      `${gateway.trim()}:${port}/${path}`,
+    );
+  const headers = ['-H', 'weir-page: 1', '-H', `Origin: ${origin}`, '-H', 'content-type: application/json'];
+  const login = await curl('login', '-i', ...headers, '-d', JSON.stringify({ password: ADMIN }));
+  const body = await curl('session', '-b', /^set-cookie: ([^;]+)/im.exec(login)![1]!);
+  // The browser has a tunnel to the host, so it gets the answer that a browser behind that container would get.
+  await browser.page.route('**/session', (route) => route.fulfill({ body }));
+  await open('view=container&name=shop/web');
+  await button('Cut off').tap();
+  await shows(`You reach this page through ${WEB}`);
+  assert.deepEqual(
+    await browser.page.getByRole('dialog').getByRole('button', { name: 'Cut off' }).count(),
+    0,
+  );
+  await button('Close').tap();
+  await browser.page.unrouteAll();
 });
 
 test('enforcing shows the rules first, and its undo returns to learning', async (host) => {
@@ -153,9 +195,16 @@ test('a connection is one row with its lookup, and a denial says when it is allo
   assert.ok(await isNameRefused(host, WEB, 'backup.example'));
   await decide(host, 'allow', 'denied shop/web backup.example 443/tcp');
   await open('view=flows&search=backup.example');
+  await shows('now allowed');
   await browser.page.getByText('backup.example').first().tap();
   await shows('The rules allow this name on port 443 now');
   await assertAccessible(browser.page);
+});
+
+test('leaving the live views ends the stream, which would hold one of the six connections of a browser', async () => {
+  const ended = browser.page.waitForEvent('requestfailed', (request) => request.url().endsWith('/v1/flows'));
+  await browser.page.getByRole('link', { name: 'Server', exact: true }).tap();
+  assert.match((await ended).failure()!.errorText, /ABORTED/);
 });
 
 test('a container shows its contacts and its rules, and can be cut off', async (host) => {

@@ -43,9 +43,10 @@ export class Actions {
     };
   }
 
-  async undoDecision(id: string): Promise<Done> {
+  async undoDecision(id: string, unblocked: string[] = []): Promise<Done> {
     const change = await this.#post<api.ProtectionChange>('v1/review', { action: 'undo', ids: [id] });
-    return { text: 'The decision is undone.', warnings: behindText(change) };
+    const { warnings = [] } = unblocked.length > 0 ? await this.#editBlocks({ delete: unblocked }) : {};
+    return { text: 'The decision is undone.', warnings: [...behindText(change), ...warnings] };
   }
 
   /** Works like `weir block add --all-hosts`. A domain that was on the list before stays there after an undo. */

@@ -92,6 +92,21 @@ test('a trace lifts a denial, but never again after traffic has contradicted it'
   assert.deepEqual([traced('allowed', 8), traced('denied', 9)], ['traffic', undefined]);
 });
 
+test('a change of the rules ends a proof, until a trace has confirmed it', () => {
+  const flow = denied(app, db, { policyRevision: 1 });
+  const traffic = after(flow, allowed(app, db, { policyRevision: 2 }));
+  const { allowedSince } = traffic;
+  const state = (): unknown[] => [allowedSince.proof(flow)?.by, traffic.untraced().length];
+  allowedSince.setRevision(2);
+  assert.equal(allowedSince.proof(flow)?.by, 'traffic');
+  allowedSince.setRevision(3);
+  assert.deepEqual(state(), [undefined, 1]);
+  allowedSince.addTrace(flow, 'allowed', Date.parse(at(5).time));
+  assert.deepEqual(state(), ['trace', 0]);
+  allowedSince.setRevision(4);
+  assert.deepEqual(state(), [undefined, 1]);
+});
+
 test('a trace has the containers, port and request of a denial, and is omitted if a part is not known', () => {
   assert.deepEqual(traceRequest(denied(app, db, get('/a'))), {
     source: { endpoint: 'container-name:app' },

@@ -4,7 +4,7 @@
  * An "attempt" is what a client has tried: a connection to one port of a server, one request, or the lookup of one name.
  * A denial counts as allowed if the same attempt has passed after its newest denial, or if a later trace of the policy
  * allows it (trace-request.ts). For example, a denied `GET /admin` stays denied if `GET /` passes on the same port. In
- * doubt, a denial stays a denial. The history's totals prove nothing, because an older connection raises them too.
+ * doubt, a denial stays a denial, so a change of the rules ends each proof. The history's totals prove nothing, because an older connection raises them too.
  */
 import type { api } from '../../base/core/index.ts';
 // past the index: the index needs Node.js
@@ -33,6 +33,8 @@ interface Attempt {
   proxied?: api.Flow;
   /** The time of the first trace that has allowed it. */
   tracedMs?: number | undefined;
+  /** The revision of the rules at the newest trace. */
+  tracedRevision?: number;
   /** The address of the server in the newest trace. */
   tracedIp?: string;
   /** Set once a denial has followed such a trace, which therefore does not describe this attempt. */
@@ -95,6 +97,18 @@ function overcomes(passed: api.Flow, denial: api.Flow): boolean {
 
 export class AllowedSince {
   readonly #attempts = new Map<string, Attempt>();
+  #revision = 0;
+
+  /** Notes the revision of the rules that is in force. */
+  setRevision(revision: number): void {
+    this.#revision = revision;
+  }
+
+  /** Whether only a trace can tell if today's rules allow a denied flow. */
+  needsTrace(denial: api.Flow): boolean {
+    const isOutdated = isPolicyDenial(denial) && (denial.policyRevision ?? 0) < this.#revision;
+    return isOutdated && this.#attempts.get(attemptKey(denial))?.tracedRevision !== this.#revision;
+  }
 
   /** Notes a flow with any verdict. Flows may come in any order, and more than once. */
   add(flow: api.Flow): void {
@@ -114,6 +128,7 @@ export class AllowedSince {
     const attempt = this.#attempt(denial);
     attempt.tracedMs = verdict === 'allowed' ? (attempt.tracedMs ?? ms) : undefined;
     attempt.tracedIp = denial.destination.ip;
+    attempt.tracedRevision = this.#revision;
     // the trace of a lookup guesses the port, and that of a request lacks its headers, so these cannot refute traffic
     const isExact = denial.request === undefined && refusedName(denial) === undefined;
     if (isExact && (verdict === 'denied' || verdict === 'audited'))
@@ -124,12 +139,15 @@ export class AllowedSince {
   proof(denial: api.Flow): Proof | undefined {
     const attempt = isPolicyDenial(denial) ? this.#attempts.get(attemptKey(denial)) : undefined;
     if (attempt === undefined) return undefined;
-    const { passed, tracedMs = 0, tracedIp, isTraceWrong } = attempt;
+    const { passed, tracedMs = 0, tracedIp, tracedRevision, isTraceWrong } = attempt;
     const deniedMs = Math.max(attempt.deniedMs, Date.parse(denial.time));
-    if (passed !== undefined && Date.parse(passed.time) > deniedMs && overcomes(passed, denial))
+    const isCurrent = passed !== undefined && (passed.policyRevision ?? 0) >= this.#revision;
+    if (isCurrent && Date.parse(passed.time) > deniedMs && overcomes(passed, denial))
       return { by: 'traffic', ms: Date.parse(passed.time) };
     const isTraced = tracedMs > Date.parse(denial.time) && coversAddress(tracedIp, denial);
-    return isTraced && !isTraceWrong ? { by: 'trace', ms: tracedMs } : undefined;
+    return isTraced && tracedRevision === this.#revision && !isTraceWrong
+      ? { by: 'trace', ms: tracedMs }
+      : undefined;
   }
 
   #addPassed(flow: api.Flow): void {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
-import { containerLines, valueText } from './rule-lines.ts';
+import { blockedDomains, changedName, containerLines, valueText } from './rule-lines.ts';
 
 function lines(
   labels: string[],
@@ -54,4 +54,18 @@ test('what was learned for a direction is not shown once a label has taken it ov
 
 test('a value that looks like more of the rule is quoted', () => {
   assert.equal(valueText({ path: '/a, method: GET', port: 80 }), '{path: "/a, method: GET", port: 80}');
+});
+
+test('only a denial has blocked domains, and the history names its subjects', () => {
+  const blocked = ['a.test', 'b.test', '192.0.2.1'].map((entry) => ({ entry })) as api.BlockEntry[];
+  const domains = (action: string, entry: string) =>
+    blockedDomains([{ action, entry } as api.ProtectedRule], blocked);
+  assert.deepEqual(domains('deny', 'a.test:443/tcp'), ['a.test']);
+  assert.deepEqual(domains('ignore', 'shop/web -> b.test:443/tcp'), ['b.test']);
+  assert.deepEqual([domains('allow', 'a.test:443/tcp'), domains('deny', '192.0.2.1:80/tcp')], [[], []]);
+  assert.deepEqual(['weir:list=egress weir:protect=shop/web', 'weir:cut=db', 'team=a'].map(changedName), [
+    'shop/web',
+    'db',
+    'team=a',
+  ]);
 });

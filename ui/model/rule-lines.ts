@@ -125,3 +125,19 @@ export function containerLines(
   const lines = [...labelled, ...protectedLines(applying), ...others.flatMap(importedLines)];
   return [...new Map(lines.map((line) => [JSON.stringify(line), line])).values()];
 }
+
+/** Returns the domains that the rules of a denial name, and that a block list has too. */
+export function blockedDomains(
+  rules: readonly api.ProtectedRule[],
+  blocked: readonly api.BlockEntry[],
+): string[] {
+  const denials = rules.filter(({ action }) => action === 'deny' || action === 'ignore');
+  // An entry is `SERVER:PORT`, or `CLIENT -> SERVER:PORT` if it only hides a line of the review.
+  const servers = denials.map(({ entry }) => entry.replace(/^.* -> |:.*$/g, ''));
+  return blocked.map(({ entry }) => entry).filter((entry) => servers.includes(entry) && /[a-z]$/.test(entry));
+}
+
+/** Shortens the labels by which the history names weir's own rules to the containers that they are for. */
+export function changedName(labels: string): string {
+  return /(?:^| )weir:(?:protect|cut)=(\S+)/.exec(labels)?.[1]?.replace(/^\*$/, 'new projects') ?? labels;
+}

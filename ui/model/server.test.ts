@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import {
+  carriesPage,
   containerNotes,
   groupProjects,
   hostsWithoutRules,
@@ -64,6 +65,27 @@ test("a published port is open only if the container's rules admit everyone too"
   );
 });
 
+test('a port that listens only on private addresses has that address', () => {
+  const addressOf = (...addresses: string[]) =>
+    openPorts(
+      [],
+      [{ port: 80, protocol: 'TCP', kind: 'process', owner: 'a', openTo: ['all'], except: [], addresses }],
+    )[0]!.address;
+  assert.equal(addressOf('172.30.0.1', 'fd00::1'), '172.30.0.1');
+  for (const other of ['0.0.0.0', '::', '172.32.0.1', '2001:db8::1'])
+    assert.equal(addressOf('10.0.0.1', other), undefined, other);
+});
+
+test('the page depends on the connections to its proxy, and on those from there to the host', () => {
+  const all = [container('edge-proxy-1'), container('shop-web-1')];
+  const carries = (text: string) => {
+    const [kind, client, server] = text.split(' ');
+    return carriesPage({ kind, client, server } as api.ReviewEntry, 'edge-proxy-1', all);
+  };
+  assert.ok(['new world edge/proxy', 'new edge/proxy host'].every(carries));
+  assert.ok(!['new edge/proxy shop/web', 'new shop/web host', 'denied world edge/proxy'].some(carries));
+});
+
 test('a port that is open to all at one address is open to all', () => {
   const ports = [
     port(80, 'host'),
@@ -112,7 +134,9 @@ test('a later project waits to be enforced too, but not one that learns for a li
     container('blog-db-1', {}, 'learning'),
     container('tool'),
   ];
-  assert.deepEqual(stillLearning(all, scopes), { names: ['wiki'], since: '1' });
+  assert.deepEqual(stillLearning(all, scopes), { names: ['wiki'], since: undefined });
+  scopes.push({ name: 'wiki', state: 'learning', since: '2' });
+  assert.equal(stillLearning(all, scopes).since, '2');
 });
 
 test('the bridges are turned on only for all containers, or if a named one is on a bridge', () => {

@@ -13,6 +13,16 @@ export interface OpenPort {
   /** A container's subject, or a process of the host. */
   owner: string;
   isContainer: boolean;
+  /** Set if it listens only on this private address, such as the gateway of a bridge. */
+  address?: string;
+}
+
+const PRIVATE_ADDRESS =
+  /^(10|172\.(1[6-9]|2\d|3[01])|192\.168|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7]))\.|^f[cde]\w\w:/;
+
+function privateAddress(addresses: readonly string[] = []): Pick<OpenPort, 'address'> {
+  const [address] = addresses;
+  return address !== undefined && addresses.every((each) => PRIVATE_ADDRESS.test(each)) ? { address } : {};
 }
 
 /** Returns the name under which rules, review and history know a container: PROJECT/SERVICE, or its own. */
@@ -26,6 +36,16 @@ export function membersOf(
   containers: readonly api.ListedContainer[],
 ): api.ListedContainer[] {
   return containers.filter((each) => [subjectName(each), each.name, `/${each.name}`].includes(subject));
+}
+
+/** Whether the page may need an entry's connections: those that reach its proxy, and those from there to the host. */
+export function carriesPage(
+  { kind, client, server }: api.ReviewEntry,
+  proxy: string | undefined,
+  containers: readonly api.ListedContainer[],
+): boolean {
+  const isProxy = (end: string): boolean => membersOf(end, containers).some(({ name }) => name === proxy);
+  return kind === 'new' && (isProxy(server) || (isProxy(client) && server === 'host'));
 }
 
 /** Returns the projects with the containers that have all words of a search. Those without a project come last. */
@@ -77,7 +97,8 @@ export function openPorts(
   const published = containers.flatMap((each) =>
     each.ports
       .filter(({ openTo }) => openTo.includes('all'))
-      .map(({ hostPort, protocol }) => ({
+      .map(({ address, hostPort, protocol }) => ({
+        ...privateAddress([address]),
         port: shortPort(hostPort, protocol),
         owner: subjectName(each),
         isContainer: true,
@@ -88,12 +109,15 @@ export function openPorts(
     .filter(
       ({ kind, openTo }) => ['process', 'host-network', 'kernel'].includes(kind) && openTo.includes('all'),
     )
-    .map(({ port, protocol, owner, kind }) => ({
+    .map(({ addresses, port, protocol, owner, kind }) => ({
+      ...privateAddress(addresses),
       port: shortPort(port, protocol),
       owner,
       isContainer: kind === 'host-network',
     }));
-  const all = new Map([...published, ...own].map((each) => [`${each.port} ${each.owner}`, each]));
+  const all = new Map(
+    [...published, ...own].map((each) => [`${each.address} ${each.port} ${each.owner}`, each]),
+  );
   return [...all.values()].toSorted((a, b) => parseInt(a.port) - parseInt(b.port));
 }
 
@@ -124,7 +148,10 @@ export function scopeOf(name: string, scopes: readonly api.ProtectedScope[]): ap
     .find(Boolean);
 }
 
-/** Returns the projects and containers that learn until the user enforces them, and when the first one began. */
+/**
+ * Returns the projects and containers that learn until the user enforces them, and when the first one began. A project
+ * that has appeared later has no time of its own.
+ */
 export function stillLearning(
   containers: readonly api.ListedContainer[],
   scopes: readonly api.ProtectedScope[],
@@ -133,11 +160,11 @@ export function stillLearning(
     const scope = scopeOf(subjectName(each), scopes);
     const isWaiting =
       [each.ingress.state, each.egress.state].includes('learning') && scope?.until === undefined;
-    return isWaiting && scope ? { name: each.project || each.name, since: scope.since } : [];
+    return isWaiting && scope ? { name: each.project || each.name, scope } : [];
   });
   return {
     names: [...new Set(learning.map(({ name }) => name))].toSorted(),
-    since: learning.map(({ since }) => since).toSorted()[0],
+    since: learning.flatMap(({ scope }) => (scope.name === '*' ? [] : scope.since)).toSorted()[0],
   };
 }
 

@@ -85,6 +85,13 @@ export class Traffic {
     this.#addToEdge(row);
   }
 
+  /** Returns the denials on the map that are older than today's rules, and that have not been traced under them. */
+  untraced(): api.Flow[] {
+    return [...this.edges.values()]
+      .filter(({ outcome, from }) => outcome !== 'allowed' && from.kind !== 'outside')
+      .flatMap(({ cases }) => [...cases.values()].filter((flow) => this.allowedSince.needsTrace(flow)));
+  }
+
   #addToEdge(row: Row): void {
     const edge = this.#findEdge(row);
     edge.addRow(row);

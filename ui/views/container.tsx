@@ -56,7 +56,11 @@ function ContactRow({ contact, blocked }: { contact: Contact; blocked: ReadonlyS
         </div>
       </div>
       {kind === 'domain' &&
-        (blocked.has(name) ? <span class="badge denied">blocked</span> : <BlockButton domain={name} />)}
+        ([...blocked].some((domain) => `.${name}`.endsWith(`.${domain}`)) ? (
+          <span class="badge denied">blocked</span>
+        ) : (
+          <BlockButton domain={name} />
+        ))}
     </div>
   );
 }

@@ -6,22 +6,18 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { api } from '../../base/core/index.ts';
 import { linkTo } from '../address.ts';
-import { get } from '../http.ts';
 import type { Live } from '../live.ts';
 import type { Proof } from '../model/allowed-since.ts';
 import { adviceFor, explainDecisions } from '../model/advice.ts';
 import { flowOutcome, flowPortText, momentText, requestText } from '../model/flow-text.ts';
 import { flowParties, partyTitle } from '../model/party.ts';
 import { labelFlags, rulesText, serviceLines } from '../model/quote.ts';
-import { traceDenial, traceRequest } from '../model/trace-request.ts';
+import { traceRequest } from '../model/trace-request.ts';
 import { Badge, More, Snippet } from '../parts.tsx';
 import { useRead } from '../reads.ts';
 import { EntryLink } from './review.tsx';
 
 const TRACE_MS = 5000;
-
-const readTrace = (request: api.TraceRequest): Promise<api.TraceResult> =>
-  get(`v1/policy/trace?request=${encodeURIComponent(JSON.stringify(request))}`);
 
 /** Links to the entries of the review with the ends of a flow, where one click decides. */
 function Entries({ flow }: { flow: api.Flow }): JSX.Element {
@@ -90,9 +86,7 @@ function useProof(flow: api.Flow, live: Live): Proof | undefined {
     const trace = async (): Promise<void> => {
       if (isRunning || document.hidden) return;
       isRunning = true;
-      const startMs = live.now;
-      // a trace fails if a container is gone, and then proves nothing
-      allowedSince.addTrace(flow, await traceDenial(flow, readTrace).catch(() => undefined), startMs);
+      await live.trace(flow);
       isRunning = false;
       setTraces((count) => count + 1);
     };

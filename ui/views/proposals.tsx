@@ -2,11 +2,11 @@
 import type { JSX } from 'preact';
 import type { api } from '../../base/core/index.ts';
 import { actions, ChangeButton, type Proposal } from '../changes.tsx';
-import { get } from '../http.ts';
+import { get, type Session } from '../http.ts';
 import { HOUR_SECONDS, isEmptyChange } from '../model/actions.ts';
 import { hostsWithoutRules } from '../model/server.ts';
 import { durationText } from '../model/times.ts';
-import { Notes } from '../parts.tsx';
+import { Notes, Snippet } from '../parts.tsx';
 import { ProtectedRules } from './rule-list.tsx';
 
 /** A project, a subject, or undefined for all containers. */
@@ -121,24 +121,33 @@ export function cutText(names: readonly string[]): string {
   return `Denies all traffic of ${names.join(', ')} in both directions, and ends the open connections. Nothing stops running.`;
 }
 
+async function proposeCut(names: string[]): Promise<Proposal> {
+  const { proxy = '' } = await get<Session>('session');
+  const proposal = { title: 'Cut off', verb: 'Cut off', isHarsh: true };
+  if (!names.includes(proxy))
+    return { ...proposal, body: <p>{cutText(names)}</p>, run: () => actions.cut(names) };
+  const body = (
+    <>
+      <p>You reach this page through {proxy}, so a cut would lock you out.</p>
+      <Snippet title="On the host" text={`sudo weir cut ${names.join(' ')}`} />
+    </>
+  );
+  return { ...proposal, body };
+}
+
 export function CutButton({ names, isCut }: { names: string[]; isCut: boolean }): JSX.Element {
-  const proposal: Proposal = isCut
-    ? {
-        title: 'Connect again',
-        body: <p>Ends the cut of {names.join(', ')}. The other rules apply again.</p>,
-        verb: 'Connect again',
-        run: () => actions.uncut(names),
-      }
-    : {
-        title: 'Cut off',
-        body: <p>{cutText(names)}</p>,
-        verb: 'Cut off',
-        isHarsh: true,
-        run: () => actions.cut(names),
-      };
+  const reconnect: Proposal = {
+    title: 'Connect again',
+    body: <p>Ends the cut of {names.join(', ')}. The other rules apply again.</p>,
+    verb: 'Connect again',
+    run: () => actions.uncut(names),
+  };
   return (
-    <ChangeButton look={isCut ? '' : 'wary'} onClick={(changes) => changes.propose(() => proposal)}>
-      {proposal.verb}
+    <ChangeButton
+      look={isCut ? '' : 'wary'}
+      onClick={(changes) => changes.propose(() => (isCut ? reconnect : proposeCut(names)))}
+    >
+      {isCut ? reconnect.verb : 'Cut off'}
     </ChangeButton>
   );
 }

@@ -8,9 +8,10 @@ import type { api } from '../../base/core/index.ts';
 import { isDnsName } from '../../policy/advice/allowance.ts';
 import { containerLink, linkTo } from '../address.ts';
 import { actions, ChangeButton, useChanges } from '../changes.tsx';
+import type { Session } from '../http.ts';
 import { type Done, HOUR_SECONDS } from '../model/actions.ts';
 import { counted } from '../model/flow-text.ts';
-import { membersOf, subjectName } from '../model/server.ts';
+import { carriesPage, membersOf, subjectName } from '../model/server.ts';
 import {
   Badge,
   Empty,
@@ -89,6 +90,7 @@ function Choices({ entry, close }: { entry: Entry; close(): void }): JSX.Element
   const { containers = [], cuts = [] } = useRead<api.ContainerList>('v1/containers').value ?? {};
   const names = membersOf(entry.client, containers).map(({ name }) => name);
   const isCut = names.every((name) => cuts.includes(name));
+  const { proxy } = useRead<Session>('session', 30_000).value ?? {};
   const button = (text: string, look: string, change: () => Promise<Done>): JSX.Element => (
     <ChangeButton look={look} onClick={async (changes) => (await changes.run(change)) && close()}>
       {text}
@@ -105,9 +107,16 @@ function Choices({ entry, close }: { entry: Entry; close(): void }): JSX.Element
           <ProtectedRules rules={entry.allows} />
         </Choice>
       )}
-      <Choice button={button('Deny', 'wary', () => actions.decide(entry, 'deny'))}>
-        <DenyEffect entry={entry} />
-      </Choice>
+      {carriesPage(entry, proxy, containers) ? (
+        <>
+          <p class="note">You reach this page through {proxy}, so denying this could lock you out.</p>
+          <Snippet title="To deny it, on the host" text={`sudo weir review --deny ${entry.id}`} />
+        </>
+      ) : (
+        <Choice button={button('Deny', 'wary', () => actions.decide(entry, 'deny'))}>
+          <DenyEffect entry={entry} />
+        </Choice>
+      )}
       {isDnsName(entry.server) && (
         <Choice button={button('Block everywhere', 'wary', () => actions.blockAndDeny(entry))}>
           <p class="muted">Denies it too. {blockText(entry.server)}</p>
@@ -157,11 +166,13 @@ function EntryDetails({ entry, close }: { entry: Entry; close(): void }): JSX.El
 }
 
 function Decision({ id, rules }: { id: string; rules: readonly api.ProtectedRule[] }): JSX.Element {
-  const lines = <ProtectedRules rules={rules.filter(({ decision }) => decision === id)} />;
+  const own = rules.filter(({ decision }) => decision === id);
   return (
     <div class="row">
-      <div class="grow">{lines}</div>
-      <UndoDecision id={id} lines={lines} />
+      <div class="grow">
+        <ProtectedRules rules={own} />
+      </div>
+      <UndoDecision id={id} rules={own} />
     </div>
   );
 }

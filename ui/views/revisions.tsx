@@ -3,20 +3,37 @@ import type { JSX } from 'preact';
 import type { api } from '../../base/core/index.ts';
 import { linkTo } from '../address.ts';
 import { actions, ChangeButton } from '../changes.tsx';
+import { changedName } from '../model/rule-lines.ts';
 import { Empty, Loading, More, Notes, Panel, Snippet, Time, type ViewProps } from '../parts.tsx';
 import { useRead } from '../reads.ts';
 
 /** A revision never changes. */
 const REVISION_MS = 600_000;
 
+/** The titles of the usual events. Others keep their names from the audit log. */
+const TITLES: Record<string, string> = {
+  'policy.cut': 'Cut off',
+  'policy.import': 'Imported',
+  'policy.revert': 'Reverted',
+  'policy.uncut': 'Connected again',
+  'protect.enforce': 'Enforced',
+  'protect.learn': 'Started learning',
+  'review.allow': 'Allowed an entry',
+  'review.deny': 'Denied an entry',
+  'review.undo': 'Undid a decision',
+};
+
 function originText({ origin }: api.PolicyHistoryEntry): string {
   if (origin === undefined) return 'origin unknown';
   return `${origin.event}${origin.user ? ` by ${origin.user}` : ''} on ${origin.host}`;
 }
 
-function summaryText({ summary }: api.PolicyHistoryEntry): string {
-  const parts = (summary?.first ?? []).map(({ change, name }) => `${change} ${name}`);
-  return [...parts, ...(summary?.more ? [`${summary.more} more`] : [])].join(', ');
+function titleText({ origin, summary }: api.PolicyHistoryEntry): string {
+  const names = new Set(summary?.first.map(({ name }) => changedName(name)));
+  const subjects = [...names, ...(summary?.more ? ['…'] : [])].join(', ');
+  return (
+    [origin && (TITLES[origin.event] ?? origin.event), subjects].filter(Boolean).join(': ') || 'Revision'
+  );
 }
 
 function Difference({ change }: { change: api.RuleChange }): JSX.Element {
@@ -93,9 +110,9 @@ export function Revisions({ address }: ViewProps): JSX.Element {
             >
               <span class="count">{entry.revision}</span>
               <span class="grow">
-                <b>{originText(entry)}</b>{' '}
+                <b>{titleText(entry)}</b>{' '}
                 {entry.revision === inForce && <span class="badge allowed">in force</span>}
-                <div class="muted fine">{summaryText(entry)}</div>
+                <div class="muted fine">{originText(entry)}</div>
               </span>
               <span class="muted when">
                 <Time value={entry.time} />

@@ -2,7 +2,8 @@
 import type { JSX } from 'preact';
 import type { api } from '../../base/core/index.ts';
 import { actions, ChangeButton, type Proposal } from '../changes.tsx';
-import { bySubject, type RuleLine } from '../model/rule-lines.ts';
+import { get } from '../http.ts';
+import { blockedDomains, bySubject, type RuleLine } from '../model/rule-lines.ts';
 import { Time } from '../parts.tsx';
 
 const VERBS = {
@@ -12,20 +13,32 @@ const VERBS = {
 };
 const LOOKS = { allow: 'allowed', deny: 'denied', hide: '' };
 
-export function UndoDecision({ id, lines }: { id: string; lines: JSX.Element }): JSX.Element {
-  const proposal: Proposal = {
+/** "Block everywhere" denies a domain and blocks it, so undoing a denial also unblocks its domain. */
+async function proposeUndo(id: string, rules: readonly api.ProtectedRule[]): Promise<Proposal> {
+  const domains = blockedDomains(rules, await get<api.BlockEntry[]>('v1/block/manual'));
+  return {
     title: 'Undo this decision',
     body: (
       <>
         <p>This removes its rules at both ends. The next such connection appears in the review again.</p>
-        {lines}
+        <ProtectedRules rules={rules} />
+        {domains.length > 0 && <p>It also unblocks {domains.join(', ')} for all containers.</p>}
       </>
     ),
     verb: 'Undo',
-    run: () => actions.undoDecision(id),
+    run: () => actions.undoDecision(id, domains),
   };
+}
+
+export function UndoDecision({
+  id,
+  rules,
+}: {
+  id: string;
+  rules: readonly api.ProtectedRule[];
+}): JSX.Element {
   return (
-    <ChangeButton look="small" onClick={(changes) => changes.propose(() => proposal)}>
+    <ChangeButton look="small" onClick={(changes) => changes.propose(() => proposeUndo(id, rules))}>
       Undo
     </ChangeButton>
   );

@@ -75,16 +75,22 @@ function NextStep({
 }): JSX.Element | null {
   const { canChange } = useChanges();
   const { names, since } = stillLearning(containers, scopes);
-  if (scopes.length > 0 && since === undefined) return null;
-  const isEarly = since !== undefined && Date.now() - Date.parse(since) < DAY_MS;
+  const isLearning = names.length > 0;
+  if (scopes.length > 0 && !isLearning) return null;
+  const isEarly = isLearning && (since === undefined || Date.now() - Date.parse(since) < DAY_MS);
   return (
     <section class="card step">
       <div class="grow">
-        <h2>{since ? learningTitle(names, scopes) : 'Protect this server'}</h2>
-        {since ? (
+        <h2>{isLearning ? learningTitle(names, scopes) : 'Protect this server'}</h2>
+        {isLearning ? (
           <p>
-            It began <Time value={since} />. Use your services for some days, also their rare jobs, and
-            restart each once. Then allow only what was seen.
+            {since && (
+              <>
+                It began <Time value={since} />.{' '}
+              </>
+            )}
+            Use your services for some days, also their rare jobs, and restart each once. Then allow only what
+            was seen.
           </p>
         ) : (
           <p>
@@ -93,10 +99,14 @@ function NextStep({
           </p>
         )}
         {!canChange && (
-          <Snippet title="On the host" text={`sudo weir protect --all${since ? ' --enforce' : ''}`} />
+          <Snippet title="On the host" text={`sudo weir protect --all${isLearning ? ' --enforce' : ''}`} />
         )}
       </div>
-      <ProtectButton name={undefined} state={since ? 'learning' : 'off'} look={isEarly ? '' : 'primary'} />
+      <ProtectButton
+        name={undefined}
+        state={isLearning ? 'learning' : 'off'}
+        look={isEarly ? '' : 'primary'}
+      />
     </section>
   );
 }
@@ -131,7 +141,11 @@ function PortLink({ port, owner, isContainer }: OpenPort): JSX.Element {
 
 function OpenCard({ containers }: { containers: api.ListedContainer[] }): JSX.Element {
   const { value, problem } = useRead<api.FirewallStatus>('v1/firewall', SLOW_POLL_MS);
-  const ports = openPorts(containers, value?.ports ?? []);
+  const all = openPorts(containers, value?.ports ?? []);
+  const ports = all.filter(({ address }) => address === undefined);
+  const inside = all.flatMap(({ address, port, owner }) =>
+    address ? `${port} of ${owner} on ${address}` : [],
+  );
   return (
     <section class="card">
       <div class="top">
@@ -147,6 +161,8 @@ function OpenCard({ containers }: { containers: api.ListedContainer[] }): JSX.El
         {ports.length > 0
           ? 'Any address can reach these ports, unless another firewall or a router stops it.'
           : value && 'No port is open to every address.'}
+        {inside.length > 0 &&
+          ` Only on a private address, unless a router forwards to it: ${inside.join(', ')}.`}
         {problem && ` The ports of the host itself are missing: ${problem}`}
       </p>
     </section>

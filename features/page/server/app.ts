@@ -67,7 +67,7 @@ export function createApp(socket: string, settings: ServerSettings): Express {
 }
 
 /** Returns the browser's address. A socket for both families reports an IPv4 client as an IPv6 address. */
-function clientAddress({ ip = '' }: Request): string {
+function clientAddress({ ip = '' }: Pick<Request, 'ip'>): string {
   return ip.replace(/^::ffff:(?=\d+\.)|%.*/gi, '');
 }
 
@@ -96,6 +96,13 @@ function unlessLoggedOut<T>(call: Promise<T>): Promise<T | undefined> {
   });
 }
 
+/** Returns the name of the container that has sent a request, so that the page does not cut off its own proxy. */
+async function peerContainer(client: Client, { socket }: Request): Promise<string | undefined> {
+  const address = clientAddress({ ip: socket.remoteAddress });
+  const endpoints = (await client.call('listEndpoints')) as api.Endpoint[];
+  return endpoints.find(({ ipv4, ipv6 }) => address !== '' && [ipv4, ipv6].includes(address))?.containerName;
+}
+
 function sessionRoutes(connect: Connect, cookie: LoginCookie): Router {
   const session = (login?: api.PageLogin): object => ({ role: login?.role ?? null, hasLogin: true });
   const limit = rateLimit({
@@ -108,11 +115,9 @@ function sessionRoutes(connect: Connect, cookie: LoginCookie): Router {
   return express
     .Router()
     .get('/session', async (request, response) => {
-      const hasToken = cookie.read(request) !== undefined;
-      sendJson(
-        response,
-        session(hasToken ? await unlessLoggedOut(connect(request).call('getPageSession')) : undefined),
-      );
+      const [client, hasToken] = [connect(request), cookie.read(request) !== undefined];
+      const login = hasToken ? await unlessLoggedOut(client.call('getPageSession')) : undefined;
+      sendJson(response, { ...session(login), proxy: login && (await peerContainer(client, request)) });
     })
     .post('/login', limit, express.json({ limit: '8kb', inflate: false }), async (request, response) => {
       const opened = await connect(request).call('openPageSession', {

@@ -112,6 +112,16 @@ test('allowing is refused, and changes nothing, if another rule would still deny
   assert.equal(site.policy.revision, revision);
 });
 
+test('allowing a blocked domain is refused', async () => {
+  const site = await enforcedSite();
+  site.connect('shop/db mq.test 443');
+  site.blocked.push('mq.test');
+  await assert.rejects(
+    site.decide('allow', 'denied shop/db mq.test 443/tcp'),
+    /block list manual would still/,
+  );
+});
+
 test('an entry ends when a new label allows it, or when it is older than the history', async () => {
   const site = await enforcedSite();
   site.connect(DB_OUT, 'shop/web ads.example 443');

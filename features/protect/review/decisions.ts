@@ -1,5 +1,8 @@
 /** Joins the open entries of all hosts into the list of `weir review`, and turns decisions on them into lines. */
 import { type api, type Steps, UserError } from '../../../base/core/index.ts';
+// past the index: it does not export the advice, which the page imports directly too
+import { isDnsName } from '../../../policy/advice/allowance.ts';
+import { isContainer, refusedName } from '../../../policy/advice/peers.ts';
 import { type Plan, timeText } from '../plan.ts';
 import type { PolicyView } from '../policy-view.ts';
 import { groupBy, type Line, lineKey, lineView, type Protection } from '../protection.ts';
@@ -80,6 +83,7 @@ function refusal(id: string, reason: string): UserError {
 export interface DecisionFacts {
   now: number;
   entries: readonly OpenEntry[];
+  blockListOf(name: string): string | undefined;
   /** Returns the policy as it would be with another protection. */
   preview(protection: Protection): PolicyView;
 }
@@ -104,7 +108,7 @@ export function planDecision(view: PolicyView, request: api.ReviewDecision, fact
   const present = new Set(lines.map(lineKey));
   const fresh = added.filter((line) => !present.has(lineKey(line)) && present.add(lineKey(line)));
   const protection = { scopes, lines: [...lines, ...fresh] };
-  if (action === 'allow') requireAllowed(facts.preview(protection), entries);
+  if (action === 'allow') requireAllowed(facts.preview(protection), entries, facts);
   return { protection };
 }
 
@@ -127,7 +131,16 @@ function findEntries(
   throw refusal(id, `it has another decision, which \`weir review --undo ${id}\` ends`);
 }
 
-function requireAllowed(after: PolicyView, entries: readonly OpenEntry[]): void {
+function requireAllowed(after: PolicyView, entries: readonly OpenEntry[], facts: DecisionFacts): void {
+  for (const { id, server, flow } of entries) {
+    const isSite = flow !== undefined && (refusedName(flow) !== undefined || !isContainer(flow.destination));
+    const list = isSite && isDnsName(server) ? facts.blockListOf(server) : undefined;
+    if (list !== undefined)
+      throw refusal(
+        id,
+        `the block list ${list} would still refuse the name: see \`weir block check ${server}\``,
+      );
+  }
   for (const entry of entries.filter(({ kind }) => kind === 'denied')) {
     const reason = denialBy(after, entry, 'egress') ?? denialBy(after, entry, 'ingress');
     if (reason !== undefined) throw refusal(entry.id, `other rules would still deny it: ${reason}`);
