@@ -106,7 +106,7 @@ export class AllowedSince {
 
   /** Whether only a trace can tell if today's rules allow a denied flow. */
   needsTrace(denial: api.Flow): boolean {
-    const isOutdated = isPolicyDenial(denial) && (denial.policyRevision ?? 0) < this.#revision;
+    const isOutdated = isPolicyDenial(denial) && this.#isOutdated(denial);
     return isOutdated && this.#attempts.get(attemptKey(denial))?.tracedRevision !== this.#revision;
   }
 
@@ -141,13 +141,21 @@ export class AllowedSince {
     if (attempt === undefined) return undefined;
     const { passed, tracedMs = 0, tracedIp, tracedRevision, isTraceWrong } = attempt;
     const deniedMs = Math.max(attempt.deniedMs, Date.parse(denial.time));
-    const isCurrent = passed !== undefined && (passed.policyRevision ?? 0) >= this.#revision;
-    if (isCurrent && Date.parse(passed.time) > deniedMs && overcomes(passed, denial))
+    if (
+      passed &&
+      !this.#isOutdated(passed) &&
+      Date.parse(passed.time) > deniedMs &&
+      overcomes(passed, denial)
+    )
       return { by: 'traffic', ms: Date.parse(passed.time) };
     const isTraced = tracedMs > Date.parse(denial.time) && coversAddress(tracedIp, denial);
     return isTraced && tracedRevision === this.#revision && !isTraceWrong
       ? { by: 'trace', ms: tracedMs }
       : undefined;
+  }
+
+  #isOutdated({ policyRevision = 0 }: api.Flow): boolean {
+    return policyRevision < this.#revision;
   }
 
   #addPassed(flow: api.Flow): void {
