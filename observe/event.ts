@@ -15,6 +15,8 @@ import type { Direction, Request } from '../policy/index.ts';
 export interface FlowEvent extends Omit<Event, 'generation'> {
   /** Policy revision at the time of the event. */
   revision: number;
+  /** The name that the client had last resolved to the server's address when the connection began. */
+  domain?: string | undefined;
   /** The name in a DNS query that the agent has refused. */
   dnsName?: string;
   /** The block list that has `dnsName`. */
@@ -54,6 +56,8 @@ export interface RequestEvent extends EventEnds, Pick<FlowEvent, 'rule' | 'revis
 export interface DnsEvent {
   /** The time in milliseconds since 1970. */
   time: number;
+  /** The same time on the clock of `FlowEvent`. Milliseconds cannot order an answer and the connection after it. */
+  monotonicTime?: bigint;
   client: { address: string; port: number };
   server: { address: string; port: number };
   /** The IANA protocol number: 6 (TCP) or 17 (UDP). */

@@ -45,9 +45,11 @@ export interface FlowNames {
   serviceName(address: string): string | undefined;
   /**
    * Returns the DNS names that have resolved to an external address, starting with those that the endpoint `client`
-   * queried.
+   * queried. If `used` is one of those, it is the first.
    */
-  dnsNames(address: string, client: number): string[];
+  dnsNames(address: string, client: number, used?: string): string[];
+  /** Returns the value for an event's `domain`. Call it once for each event, in their order. */
+  domainOf?(event: FlowEvent): string | undefined;
   /** Returns the last container that had an address which is now unused. */
   lastContainer(address: string): api.LastContainer | undefined;
   identityLabels(identity: number): string[];
@@ -77,7 +79,7 @@ function unusedAddress(peer: api.FlowPeer, names: FlowNames): api.FlowPeer {
 }
 
 type Socket = { address: string; port: number };
-type Packet = EventEnds & Pick<FlowEvent, 'protocol' | 'ctState' | 'service'>;
+type Packet = EventEnds & Pick<FlowEvent, 'protocol' | 'ctState' | 'service' | 'domain'>;
 
 function namedPeer(ip: string, endpoint: number, identity: number, names: FlowNames): api.FlowPeer {
   const container = names.container(endpoint, ip, identity);
@@ -145,7 +147,11 @@ export function toFlowPeer(event: Packet, side: 'source' | 'destination', names:
   // This is the server: the source of a reply, or the destination of any other packet.
   if (isSource === (event.ctState === CtState.CT_REPLY)) addService(peer, event.service, names);
   if (peer.containerName !== undefined) return peer;
-  const dnsNames = names.dnsNames(peer.ip, isSource ? event.destinationEndpoint : event.sourceEndpoint);
+  const dnsNames = names.dnsNames(
+    peer.ip,
+    isSource ? event.destinationEndpoint : event.sourceEndpoint,
+    event.domain,
+  );
   if (dnsNames.length > 0) peer.dnsNames = dnsNames;
   return peer;
 }
@@ -191,7 +197,8 @@ function defaultDenyLabels(event: FlowEvent, names: FlowNames): string[] {
 function denyingLabels(event: FlowEvent, names: FlowNames): string[] {
   const { dnsName, sourceIdentity } = event;
   if (dnsName !== undefined) return names.proxyDenial(sourceIdentity, dnsName, HTTPS_PORT);
-  const [name] = event.protocol === TCP ? names.dnsNames(event.destination, event.sourceEndpoint) : [];
+  const [name] =
+    event.protocol === TCP ? names.dnsNames(event.destination, event.sourceEndpoint, event.domain) : [];
   return name === undefined ? NO_LABELS : names.proxyDenial(sourceIdentity, name, event.destinationPort);
 }
 

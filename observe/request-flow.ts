@@ -115,5 +115,13 @@ function toPacket(event: RequestEvent): Parameters<typeof toFlowPeer>[0] {
     protocol: TCP,
     ctState: CtState.CT_ESTABLISHED,
     service: '::',
+    domain: requestedName(event),
   };
+}
+
+/** Returns the name of the server in a TLS handshake or else in the Host header, spelled as in a DNS answer. */
+function requestedName({ request, serverName }: RequestEvent): string | undefined {
+  if (request.kind === 'kafka') return undefined;
+  const name = request.kind === 'tls' ? request.serverName : serverName || request.host;
+  return name.toLowerCase().replace(/\.?(:\d+)?$/, '');
 }

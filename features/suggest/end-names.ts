@@ -52,7 +52,9 @@ export function withAllNames(learned: readonly Omit<LearnedName, 'expires'>[]): 
   const peersOf = ({ peer, resolved, host = '', serverName = host }: SeenConnection): string[] => {
     if (resolved === undefined) return [peer];
     const { container, address, isHost, name = '' } = resolved;
-    const found = [...(names.get(`${container} ${address}`) ?? [name])].filter(isPlain);
+    const known = names.get(`${container} ${address}`) ?? new Set<string>();
+    // The connection keeps its own name, also after newer names of the address have evicted it.
+    const found = (known.has(name) ? [...known] : [...known, name]).filter(isPlain);
     // A rule on a name does not allow a host's address, only the query for it, so the host stays a peer too.
     if (isHost || found.length === 0) return [peer, ...found];
     return found.includes(serverName) ? [serverName] : found;

@@ -102,11 +102,12 @@ test('suggests all names that a container has resolved to an address, and a labe
     ...{ protocol: 6, port: 443, lastSeen: 0 },
     direction: 'egress',
   }));
-  const learned = Object.entries({ 'api.example.com': 'other', 'a.test': 'bot', 'b.test': 'bot' }).map(
+  const learned = Object.entries({ 'other.test': 'other', 'a.test': 'bot', 'b.test': 'bot' }).map(
     ([name, container]) => ({ name, container, address }),
   );
   assert.deepEqual(atOnce(suggestionsFor)(seen.flatMap(withAllNames(learned)))[0]?.egress, [
     'a.test:443',
+    'api.example.com:443', // This is the connection's own name, which the list no longer has.
     'b.test:443',
     'weir:name=my.db:443',
   ]);

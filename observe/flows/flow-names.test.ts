@@ -1,13 +1,18 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
+import { CtState } from '../../bpf/index.ts';
 import type { Endpoint } from '../../network/datapath/index.ts';
 import { PolicyRevisions } from '../../network/index.ts';
 import type { Rule } from '../../policy/index.ts';
+import type { FlowEvent } from '../event.ts';
 import { toFlowPeer } from '../flow.ts';
+import { Monitor } from '../monitor/monitor.ts';
 import { sampleEvent } from '../sample.test-support.ts';
 import { FlowContainers } from './flow-containers.ts';
+import { FlowLog } from './flow-log.ts';
 import { flowNames } from './flow-names.ts';
+import { FlowRecorder } from './recorder.ts';
 import { ResolvedNames } from './resolved-names.ts';
 
 function rules(...names: string[]): Rule[] {
@@ -111,4 +116,61 @@ test("a client that Docker hides has the name of neither the host nor its addres
     [client('172.18.0.1', 1), client('203.0.113.1'), client('172.18.1.2', 2, 9), client('')],
     [undefined, undefined, undefined, undefined],
   );
+});
+
+test('a flow has the name that was resolved before its connection, and a request the name that it asks for', () => {
+  const owner = { containerId: 'c1', containerName: 'web', identity: 300, labels: [] };
+  const endpoint = sketchOf<Endpoint>({
+    key: '1',
+    endpointId: 1,
+    addresses: ['10.0.0.1'],
+    owner,
+  });
+  const endpoints = { list: () => [endpoint], get: () => endpoint };
+  const containers = new FlowContainers({
+    endpoints,
+    remotes: () => new Map(),
+    node: 'one',
+    nodeAt: () => undefined,
+  });
+  containers.update();
+  const [resolved, log, destination] = [new ResolvedNames(), new FlowLog(), '192.0.2.1'];
+  const names = flowNames({ ...sources, containers, resolved }, new PolicyRevisions());
+  const recorder = new FlowRecorder({ log, names, node: 'one', revision: () => 0, onQuery: () => undefined });
+  const monitor = new Monitor(names, recorder);
+  const found: (string | undefined)[] = [];
+  log.onFlow.add((kind) => void found.push(kind.destination.dnsNames?.[0]));
+  const packet = (
+    sourcePort: number,
+    time: number,
+    ctState: FlowEvent['ctState'] = CtState.CT_NEW,
+  ): FlowEvent =>
+    sampleEvent({
+      sourceEndpoint: 1,
+      sourcePort,
+      destination,
+      destinationEndpoint: 0,
+      time: BigInt(time),
+      ctState,
+    });
+
+  const all = Array.from({ length: 30 }, (_, at) => `f${at}.test`);
+  for (const [at, name] of all.entries()) resolved.add('c1', name, [destination], BigInt(10 * at));
+  for (const at of all.keys()) monitor.publish(packet(1000 + at, 10 * at + 1));
+  assert.deepEqual(found.splice(0), all);
+
+  monitor.publish(packet(1002, 500, CtState.CT_ESTABLISHED));
+  for (const host of ['F3.test:80', 'unresolved.test']) {
+    const request = { kind: 'http' as const, method: 'GET', path: '/', host, headers: [] };
+    monitor.publish({
+      ...packet(1003, 0),
+      time: 0,
+      reason: undefined,
+      protocol: undefined,
+      request,
+      verdict: 'allowed',
+      direction: 'egress',
+    });
+  }
+  assert.deepEqual(found, ['f2.test', 'f3.test', 'f29.test']);
 });

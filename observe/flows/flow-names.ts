@@ -15,6 +15,7 @@ import type { ServiceRegistry } from '../../network/service/index.ts';
 import { MAX_DNS_NAMES } from '../../policy/index.ts';
 import type { FlowNames } from '../flow.ts';
 import { WallClock } from '../wall-clock.ts';
+import { ConnectionDomains } from './connection-domains.ts';
 import type { FlowContainers } from './flow-containers.ts';
 import type { ResolvedNames } from './resolved-names.ts';
 
@@ -51,21 +52,30 @@ export function cachedForBatch<K, V>(lookUp: (key: K) => V): (key: K) => V {
   };
 }
 
-/** Returns the lookup of DNS names. Many names can share an address, so those that the client has queried come first. */
+/**
+ * Returns the lookup of DNS names. Many names can share an address, so those that the client has queried come first, led
+ * by the one that it has used.
+ */
 function dnsNameLookup({ containers, resolved, dnsNames }: FlowNameSources): FlowNames['dnsNames'] {
   const learnedFor = cachedForBatch((address: string) => [...dnsNames(address)]);
-  return (address, client) => {
+  return (address, client, used) => {
     const queriedByClient = resolved.namesOf(containers.endpoint(client)?.owner?.containerId ?? '', address);
     const learned = learnedFor(address);
     if (queriedByClient.length === 0) return learned;
-    const others = learned.filter((name) => !queriedByClient.includes(name));
-    return others.length === 0 ? queriedByClient : [...queriedByClient, ...others].slice(0, MAX_DNS_NAMES);
+    if (queriedByClient.length === 1 && learned.length === 0) return queriedByClient;
+    const first = used !== undefined && queriedByClient.includes(used) ? [used] : [];
+    const names = new Set([...first, ...queriedByClient.slice(0, MAX_DNS_NAMES), ...learned]);
+    return [...names].slice(0, MAX_DNS_NAMES);
   };
 }
 
 export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions): FlowNames {
   const { containers } = sources;
   const clock = new WallClock(systemClock);
+  const domains = new ConnectionDomains(
+    sources.resolved,
+    (id) => containers.endpoint(id)?.owner?.containerId,
+  );
   const isHost = cachedForBatch((address: string) => sources.identityAt(address) === RESERVED.host);
   const defaultDeny = {
     ingress: cachedForBatch((identity: number) => sources.defaultDeny(identity, 'ingress')),
@@ -86,6 +96,7 @@ export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions):
     isEncrypted: cachedForBatch(sources.isEncrypted),
     serviceName: sources.serviceAt,
     dnsNames: dnsNameLookup(sources),
+    domainOf: (event) => domains.domainOf(event),
     lastContainer: (address) => {
       const last = sources.lastOwner(address);
       return last && { name: last.name, stoppedAt: new Date(last.freedAt).toISOString() };

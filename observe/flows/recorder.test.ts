@@ -198,6 +198,7 @@ test('a packet keeps all its own values among similar ones', () => {
         dnsName: ['api.test'],
         blockList: ['ads'],
         searchDomain: ['test'],
+        domain: ['a.test'],
       },
     });
     expectOwnFlows(events, (event) => enrich(event, sampleNames));

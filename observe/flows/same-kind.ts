@@ -84,6 +84,7 @@ function hasSameHeaders(a: FlowEvent, b: FlowEvent): boolean {
     a.tcpFlags === b.tcpFlags &&
     a.icmpType === b.icmpType &&
     a.icmpCode === b.icmpCode &&
+    a.domain === b.domain &&
     a.dnsName === b.dnsName &&
     a.blockList === b.blockList &&
     a.searchDomain === b.searchDomain

@@ -155,3 +155,21 @@ test("the datapath's counts go to an allowed or an audited edge, except those fo
     'audited lastSeen=5 opened=1 sent=2',
   ]);
 });
+
+test('the traffic to one address is divided among the domains of its connections', () => {
+  const { counter, table } = setUp();
+  const event = sampleEvent({ destination: '198.51.100.7', destinationEndpoint: 0, destinationIdentity: 2 });
+  const kind = { ...packetKind(event, sampleNames), ...ALLOWED };
+  for (const name of ['a.example', 'a.example', 'b.example'])
+    counter.addFlow(
+      { ...kind, destination: { ...kind.destination, dnsNames: [name] } },
+      occurrenceAt(0, 4242),
+    );
+  const traffic = { ...event, isAudited: false, accepted: 0, refused: 0, received: 0 };
+  counter.addTraffic({ ...traffic, opened: 3, sent: 100 }, 0);
+  counter.addTraffic({ ...traffic, opened: 0, sent: 1000 }, 0);
+  assert.deepEqual(
+    table.rows().map((row) => `${endsOf(row)} ${countsOf(row)}`),
+    ['client a.example allowed opened=2 sent=67', 'client b.example allowed opened=1 sent=1033'],
+  );
+});

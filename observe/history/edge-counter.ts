@@ -14,6 +14,7 @@ import type { EventEnds } from '../event.ts';
 import { type FlowNames, toFlowPeer } from '../flow.ts';
 import { type FlowKind, assembleFlow, type Occurrence } from '../occurrence.ts';
 import { protocolName } from '../protocol.ts';
+import { DomainShares, type Ends } from './domain-shares.ts';
 import { type EdgeKey, edgeKey, endOfPeer, endText, isContainer, outside, plain } from './edge-key.ts';
 import { Column, type EdgeTable, type Row } from './edge-table.ts';
 
@@ -37,7 +38,6 @@ export interface EdgeCounterOptions {
 }
 
 type Verdict = api.Edge['verdict'];
-type Ends = Pick<FlowKind, 'source' | 'destination' | 'protocol'>;
 
 const WORLD = outside('world');
 /** Multicast and unspecified addresses, which are not servers. */
@@ -94,6 +94,7 @@ export class EdgeCounter {
   #rows = new WeakMap<FlowKind, Row | undefined>();
   /** The newest denied or audited flow of each row. `settle` assembles it, so that this is not done for every flow. */
   readonly #newest = new Map<Row, [FlowKind, Occurrence]>();
+  readonly #shares = new DomainShares();
 
   constructor(options: EdgeCounterOptions, tableOf: (verdict: Verdict) => EdgeTable) {
     this.#options = options;
@@ -108,16 +109,22 @@ export class EdgeCounter {
       toFlowPeer(packet, 'destination', names),
     ];
     const ends = { source, destination, protocol: protocolName(traffic.protocol) };
-    const totals = this.#findRow(this.#findEdge(ends, traffic.isAudited ? 'audited' : 'allowed'))?.[1];
-    if (totals === undefined) return;
-    totals[Column.lastSeen] = now;
-    for (const name of ['opened', 'accepted', 'refused', 'sent', 'received'] as const)
-      totals[Column[name]]! += traffic[name];
+    const verdict = traffic.isAudited ? 'audited' : 'allowed';
+    const shares = this.#shares.take(ends, verdict, traffic.opened);
+    if (shares.length === 0) shares.push({ domain: '', of: (total) => total });
+    for (const share of shares) {
+      const totals = this.#findRow(this.#findEdge(ends, verdict, share.domain))?.[1];
+      if (totals === undefined) continue;
+      totals[Column.lastSeen] = now;
+      for (const name of ['opened', 'accepted', 'refused', 'sent', 'received'] as const)
+        totals[Column[name]]! += share.of(traffic[name]);
+    }
   }
 
   /** Counts a flow if it is a request, a drop or a denial. The datapath counts allowed connections itself. */
   addFlow(kind: FlowKind, occurrence: Occurrence): void {
     const verdict = edgeVerdict(kind);
+    this.#shares.add(kind, verdict);
     if (verdict === 'allowed' && kind.type !== 'drop' && !hasRequest(kind)) return;
     const causeDependsOnPath = verdict !== 'allowed' && occurrence.path !== undefined;
     // Denied requests of one kind can differ in their path, and so in their row. The cache cannot be used for them.
@@ -164,8 +171,8 @@ export class EdgeCounter {
   }
 
   /**
-   * Returns the edge between two peers; undefined if this host does not count it. `serverName` is the name from TLS,
-   * which names an external server. If another host counts the same traffic, the edge's `side` says which end is on
+   * Returns the edge between two peers; undefined if this host does not count it. `serverName` names an external
+   * server. If another host counts the same traffic, the edge's `side` says which end is on
    * this host, so that the totals of both hosts are not added up (merge-edges.ts).
    */
   #findEdge({ source, destination, protocol }: Ends, verdict: Verdict, serverName = ''): EdgeKey | undefined {

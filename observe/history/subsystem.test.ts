@@ -60,7 +60,7 @@ async function open(t: TestContext, host = newHost(t)) {
         listOpen: async () => [{ ...OPEN, lastSeen: 1e13 }],
       },
     },
-    monitor: { names: sampleNames, onBatch },
+    monitor: { names: sampleNames, onBatch, onVerdictsNeeded: new Listeners() },
     cluster: { nodes: { list: () => nodes } },
     flowLog: { onFlow },
     questions: {

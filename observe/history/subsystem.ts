@@ -61,6 +61,8 @@ export const historySubsystem = defineSubsystem({
       const counts = traffic.take();
       // Read the pending DNS answers first. Otherwise a new connection would get a second edge, to its bare address.
       if (counts.length > 0) inputs.monitor.onBatch.emit();
+      // The flows of new connections say to which domains the counts belong.
+      if (counts.some(({ opened }) => opened > 0)) inputs.monitor.onVerdictsNeeded.emit();
       if (traffic.missed() > missed) history.missed();
       return counts;
     };

@@ -49,8 +49,11 @@ function isDroppedQuery({ type, reason, protocol, destinationPort }: FlowEvent):
 export class Monitor {
   /** Called before datapath events are published, so that listeners can read the DNS answers that name their addresses. */
   readonly onBatch = new Listeners();
-  /** Called before a request is published, so that listeners can first publish the verdict on its connection. */
-  readonly onRequest = new Listeners();
+  /**
+   * Called before a request is published or traffic is counted, so that listeners can first publish the verdicts on
+   * the connections.
+   */
+  readonly onVerdictsNeeded = new Listeners();
   /** Called with a DNS query that the datapath has dropped. A listener returns the name in it, if it knows it. */
   readonly onDroppedQuery = new Listeners<[event: FlowEvent], string | undefined>();
   /** Called after a subscriber was added or removed. */
@@ -82,8 +85,11 @@ export class Monitor {
   }
 
   publish(event: FlowEvent | RequestEvent): void {
-    if ('request' in event) this.onRequest.emit();
-    else this.#nameQuery(event);
+    if ('request' in event) this.onVerdictsNeeded.emit();
+    else {
+      event.domain = this.names.domainOf?.(event);
+      this.#nameQuery(event);
+    }
     this.#recorder?.add(event);
     let flow: api.Flow | undefined;
     for (const client of this.#clients) {

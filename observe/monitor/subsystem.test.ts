@@ -29,7 +29,7 @@ test('a query has the DNS answers and connections that still waited in their rin
   onBatch.add(() => store(53));
   const sources = sketchOf<Parameters<typeof readOnDemand>[0]>({
     datapath: { onRemoving, overlay: { onRemoving } },
-    monitor: { onBatch, onRequest: new Listeners() },
+    monitor: { onBatch, onVerdictsNeeded: new Listeners() },
     connections,
   });
   readOnDemand(sources, () => store(443));

@@ -95,9 +95,9 @@ export const monitorSubsystem = defineSubsystem({
       node: config.nodeName,
       cluster: () => inputs.meshSettings?.self?.name,
       revision: () => revisions.revisionOf(Infinity),
-      onQuery: ({ client, dns }) => {
+      onQuery: ({ client, dns, monotonicTime }) => {
         const owner = containers.endpointAt(client.address)?.owner;
-        if (owner !== undefined) resolved.add(owner.containerId, dns.query, dns.addresses);
+        if (owner !== undefined) resolved.add(owner.containerId, dns.query, dns.addresses, monotonicTime);
       },
     });
     const monitor = new Monitor(names, recorder, searchDomains(inputs));
@@ -154,8 +154,9 @@ function followAnswers({ supervisor }: Inputs, connections: ConnectionLog): Task
 
 /**
  * Calls `read` wherever the next regular batch of events would come too late: before a container is removed, before a
- * query for connections is answered, and before a request is published. Otherwise a suggestion would lack the last
- * connections of a short job, and a report would see a connection after its own request and count it as another one.
+ * query for connections is answered, before a request is published, and before traffic is counted. Otherwise a
+ * suggestion would lack the last connections of a short job, a report would see a connection after its own request and
+ * count it as another one, and the history would not know the domains of the last connections.
  * Returns a function that reads the events at once.
  */
 export function readOnDemand(
@@ -176,8 +177,8 @@ export function readOnDemand(
   const readNow = (): void => attempt(() => (read(), connections.settle()));
   const readOnce = cachedForBatch(readNow);
   for (const { onRemoving } of [datapath, datapath.overlay]) onRemoving.add(() => readOnce(undefined));
-  const readForRequests = cachedForBatch(() => attempt(read));
-  monitor.onRequest.add(() => readForRequests(undefined));
+  const readVerdicts = cachedForBatch(() => attempt(read));
+  monitor.onVerdictsNeeded.add(() => readVerdicts(undefined));
   connections.onQuery.add(() => {
     // DNS answers have a ring buffer of their own, which is read at the start of a batch.
     monitor.onBatch.emit();

@@ -94,3 +94,30 @@ shared.test('each query is recorded once, and connections have its name and thei
     ],
   );
 });
+
+shared.test('connections in quick succession to names of one address each keep their name', async (host) => {
+  const since = new Date();
+  const names = Array.from({ length: 30 }, (_, at) => `f${at}.example`);
+  await start(host, 'quick', { network: 'shop', flags: ['--dns', SERVER] });
+  await host.runIn('quick', 'curl', '-4s', ...names.map((name) => `http://${name}`));
+  let found: (string | undefined)[] = [];
+  await until('all connections are recorded', async () => {
+    const flows = (await flowsOf(host, since)).filter(({ destination }) => destination.port === 80);
+    found = flows.map(({ destination }) => destination.dnsNames?.[0]);
+    return found.length >= names.length;
+  });
+  assert.deepEqual(found, names);
+  const suggested = await host.weir('policy', 'suggest');
+  assert.deepEqual(
+    names.filter((name) => !suggested.includes(`${name}:80`)),
+    [],
+  );
+  await until('the history has one connection for each name', async () => {
+    const socket = ['--unix-socket', '/run/weir/weir.sock'];
+    const text = await host.run(['curl', '-sS', ...socket, 'http://weir/v1/history?seconds=600']);
+    const edges = (JSON.parse(text) as api.History).edges;
+    return names.every((name) =>
+      edges.some(({ server, connections }) => server.name === name && connections === 1),
+    );
+  });
+});

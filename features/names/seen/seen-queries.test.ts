@@ -77,7 +77,9 @@ test('reports the copies of the datapath with the time of the packet, and skips 
   t.mock.method(process.hrtime, 'bigint', () => 60_000_000_000n);
   const { seen, queries } = setUp([Buffer.alloc(20), message()]);
   seen.drain();
-  assert.deepEqual(queries, [{ time: 40_000, client: CLIENT, server: SERVER, protocol: 17, dns: DNS }]);
+  assert.deepEqual(queries, [
+    { time: 40_000, monotonicTime: 0n, client: CLIENT, server: SERVER, protocol: 17, dns: DNS },
+  ]);
 });
 
 test('a query that Docker has forwarded through the datapath is reported once', (t) => {

@@ -29,6 +29,8 @@ const MAX_DROPPED = 8192;
 export interface SeenQuery extends QueryEnds {
   /** The time of the answer, in ms since 1970. */
   time: number;
+  /** The same time as CLOCK_MONOTONIC in nanoseconds, which the datapath's events have too. */
+  monotonicTime?: bigint;
   dns: api.FlowDns;
   /** Set if the container may have forged the answer, which then must not allow anything. */
   isForgeable?: true;
@@ -41,6 +43,7 @@ type Ring = Pick<RingBuffer, 'consume'>;
 
 interface OwnAnswer {
   time: number;
+  monotonicTime: bigint;
   response: Buffer;
   ends: QueryEnds;
   isOfDocker: boolean;
@@ -97,6 +100,7 @@ export class SeenQueries {
       boot ??= Date.now() - Number(process.hrtime.bigint()) / NS_PER_MS;
       const query: SeenQuery = {
         time: Math.round(boot + Number(time) / NS_PER_MS),
+        monotonicTime: time,
         client: { address, port: clientPort },
         server: { address: server, port: serverPort },
         protocol: protocol === TCP ? TCP : UDP,
@@ -121,7 +125,13 @@ export class SeenQueries {
    * Reports a response that the agent sends to a container: in the next `drain`, at the latest before the agent sleeps.
    */
   report(response: Buffer, ends: QueryEnds): void {
-    this.#defer({ time: Date.now(), response, ends, isOfDocker: false });
+    this.#defer({
+      time: Date.now(),
+      monotonicTime: process.hrtime.bigint(),
+      response,
+      ends,
+      isOfDocker: false,
+    });
   }
 
   /**
@@ -129,7 +139,13 @@ export class SeenQueries {
    * through the container's interface, because the datapath has then reported it.
    */
   reportOfDocker(response: Buffer, ends: QueryEnds): void {
-    this.#defer({ time: Date.now(), response, ends, isOfDocker: true });
+    this.#defer({
+      time: Date.now(),
+      monotonicTime: process.hrtime.bigint(),
+      response,
+      ends,
+      isOfDocker: true,
+    });
   }
 
   /**
@@ -143,10 +159,16 @@ export class SeenQueries {
     });
   }
 
-  #reportOwn({ time, response, ends: { client, server, protocol }, isOfDocker }: OwnAnswer): void {
+  #reportOwn({
+    time,
+    monotonicTime,
+    response,
+    ends: { client, server, protocol },
+    isOfDocker,
+  }: OwnAnswer): void {
     const dns = describeResponse(response);
     if (dns === undefined) return;
-    const query = { time, client, server, protocol, dns };
+    const query = { time, monotonicTime, client, server, protocol, dns };
     if (!isOfDocker) return this.#publishAndRemember(query);
     const forwarded = this.#recent.find((other) => isDuplicate(query, other));
     if (forwarded === undefined) this.#publish(query);

@@ -16,8 +16,8 @@ export class Lookups {
   readonly #names = new Map<string, string | undefined>();
   /** Names without a dot that were tried with a search domain. */
   readonly #completedShortNames = new Set<string>();
-  /** The name that most recently resolved to each address. */
-  readonly #latest = new Map<string, string>();
+  /** The addresses in the answers. */
+  readonly #resolved = new Set<string>();
 
   add({ dns, dnsName, searchDomain }: api.Flow): void {
     const name = dnsName ?? dns?.query;
@@ -29,21 +29,21 @@ export class Lookups {
       this.#completedShortNames.add(name.split('.', 1)[0]!);
   }
 
-  #noteAnswer({ query, addresses }: api.FlowDns): void {
-    if (this.#latest.size >= MAX_NAMES) this.#latest.clear();
-    for (const address of addresses) this.#latest.set(address, query);
+  #noteAnswer({ addresses }: api.FlowDns): void {
+    if (this.#resolved.size >= MAX_NAMES) this.#resolved.clear();
+    for (const address of addresses) this.#resolved.add(address);
   }
 
   /**
    * Returns a flow with only the names that this container has looked up; the agent also adds those that other
-   * containers have resolved to the address. If several remain, the latest wins, because a program connects to what it
-   * has just looked up.
+   * containers have resolved to the address. If several remain, the first wins: the agent puts there what the container
+   * had looked up last when it connected.
    */
   withOwnNames(flow: api.Flow): api.Flow {
     const { dnsNames } = flow.destination;
     if (dnsNames === undefined || flow.type === 'l7' || this.#names.size >= MAX_NAMES) return flow;
-    const latest = this.#latest.get(flow.destination.ip);
-    const ownNames = latest === undefined ? dnsNames.filter((name) => this.#names.has(name)) : [latest];
+    const own = dnsNames.filter((name) => this.#names.has(name));
+    const ownNames = this.#resolved.has(flow.destination.ip) ? own.slice(0, 1) : own;
     return { ...flow, destination: { ...flow.destination, dnsNames: ownNames } };
   }
 
