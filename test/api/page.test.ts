@@ -72,7 +72,7 @@ test('without a login, the page serves its files and nothing else', async () => 
   for (const cookie of ['', `weir-login=${'a'.repeat(43)}`]) {
     assert.equal((await page('session', { cookie })).text, '{"role":null,"hasLogin":true}');
     for (const path of [...READS.keys(), 'v1/flows', 'v1/secrets'])
-      assert.equal(await statusOf(path, { cookie }), 401, path);
+      assert.equal(await statusOf(`${path}?name=web`, { cookie }), 401, path);
     for (const path of CHANGES.keys())
       assert.equal(await statusOf(path, { cookie, body: { revision: 1 } }), 401, path);
   }

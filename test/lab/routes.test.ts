@@ -11,6 +11,8 @@ import { scene } from './scene.ts';
 
 const { test } = scene('one host');
 const STREAMS = new Set(['/v1/monitor', '/v1/kvstore/watch']);
+/** Only the socket of the page's server has this path. */
+const OF_PAGE_SERVER = '/v1/page/session';
 
 async function send(host: LabHost, method: string, path: string): Promise<{ status: number; body: unknown }> {
   const outgoing = request({ socketPath: agentSocketOf(host), method, path, agent: false }).end();
@@ -22,7 +24,8 @@ test('every operation has a route', async (host) => {
   for (const [method, path] of Object.values(OPERATIONS)) {
     // the unknown parameter keeps it from running
     const { body } = await send(host, method, `${path.replace('{id}', '1')}?colour=red`);
-    assert.match(`${method} ${path} ${(body as api.Error).message}`, / unknown parameter /);
+    const expected = path === OF_PAGE_SERVER ? / is not part of the API/ : / unknown parameter /;
+    assert.match(`${method} ${path} ${(body as api.Error).message}`, expected);
   }
 });
 

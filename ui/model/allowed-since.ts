@@ -154,7 +154,7 @@ export class AllowedSince {
       : undefined;
   }
 
-  #isOutdated({ policyRevision = 0 }: api.Flow): boolean {
+  #isOutdated({ policyRevision }: api.Flow): boolean {
     return policyRevision < this.#revision;
   }
 

@@ -9,8 +9,10 @@ let cookie = '';
 
 export const WEB_PAGE: Feature = {
   name: 'web page',
-  prepare: async ({ hosts }) => {
-    await Promise.all(hosts.map((host) => host.run(['sh', '-c', `echo ${PASSWORD} | ${WEIR} ui password`])));
+  prepare: async ({ hosts, peer }) => {
+    await Promise.all(
+      [...hosts, peer].map((host) => host.run(['sh', '-c', `echo ${PASSWORD} | ${WEIR} ui password`])),
+    );
     const post = [
       '-H',
       'content-type: application/json',
