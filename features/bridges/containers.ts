@@ -34,6 +34,7 @@ import {
   type PolicyLabels,
   type Runtime,
 } from '../../network/endpoint/index.ts';
+import { wakeNeighbours } from './gate.ts';
 import { checkedOptions } from './options.ts';
 import type { FoundPort, HostPorts } from './ports.ts';
 
@@ -157,11 +158,15 @@ export class BridgedContainers {
         await networks.removeBridge(id);
   }
 
-  /** Holds the queries of the containers behind the gate, which does not exist yet while the rules are turned on. */
+  /** The gate does not exist yet while the rules are turned on. */
+  get #hasGate(): boolean {
+    return this.#sources.datapath.object.maps.bridges.get(0)?.phase === BridgePhase.PHASE_ENFORCING;
+  }
+
+  /** Holds the queries of the containers behind the gate. */
   #holdQueries(): void {
-    const { datapath, holdQueries } = this.#sources;
-    if (datapath.object.maps.bridges.get(0)?.phase !== BridgePhase.PHASE_ENFORCING) return;
-    holdQueries(
+    if (!this.#hasGate) return;
+    this.#sources.holdQueries(
       this.waiting.flatMap(({ endpoint }) => (endpoint?.containerId ? this.#sandboxOf(endpoint) : [])),
     );
   }
@@ -200,6 +205,7 @@ export class BridgedContainers {
         // A step of a build has no labels, and passes without the programs.
         if (endpoint.containerId === undefined) datapath.netlink.setGroup(port.ifindex, ADMITTED);
         else await this.#ports.admit(port);
+        if (this.#hasGate) wakeNeighbours(datapath.netlink, port.ifindex, endpoint.addresses);
         this.#admitted.set(port.name, endpoint.id);
         this.#waiting.delete(port.name);
       }

@@ -136,10 +136,28 @@ test("Docker's server forwards nothing for a container without egress, or one th
   await remove(host, 'wrong');
 });
 
-test("Docker's server forwards nothing for a container that starts while the agent is away", async (host) => {
+/** Starts a container on the default bridge, whose only query has to wait. Its kernel keeps packets for minutes. */
+async function askOnce(host: LabHost): Promise<{ answer: Promise<string> }> {
+  await host.docker(
+    'run',
+    '-d',
+    '--dns',
+    SITE,
+    ...runArguments('once', { network: 'bridge', flags, labels }),
+  );
+  const inside = ['nsenter', '-n', '-t', String((await placeOf(host, 'once')).pid)];
+  await host.run([...inside, 'sysctl', 'net.ipv4.neigh.eth0.retrans_time_ms=300000']);
+  const answer = dig(host, 'once', '+tries=1', '+time=100', 'api.example');
+  await until('the query waits', async () => /INCOMPLETE/.test(await host.run([...inside, 'ip', 'neigh'])));
+  return { answer };
+}
+
+test('the queries of a container that starts while the agent is away wait for its rules', async (host) => {
   await host.docker('network', 'create', '-d', 'macvlan', '-o', 'parent=docker0', 'direct');
   await host.killAgent();
+  let once;
   try {
+    once = await askOnce(host);
     await host.docker('run', '-d', ...runArguments('early', { network, flags, labels }));
     await host.docker('run', '-d', ...runArguments('direct', { network: 'direct', flags }));
     await Promise.all(['+notcp', '+tcp'].map((way) => hasNoAnswer(host, 'early', way, 'leak.example')));
@@ -151,7 +169,8 @@ test("Docker's server forwards nothing for a container that starts while the age
   await allAdmitted(host);
   await resolvesOnlyItsName(host, 'early');
   assert.ok(!asked.includes('leak.example'));
-  await remove(host, 'early', 'direct');
+  assert.equal(await once.answer, SITE);
+  await remove(host, 'early', 'direct', 'once');
 });
 
 test('a DNS server on a bridge stays closed to weir networks, and to a denied client of its published port', async (host) => {

@@ -222,6 +222,17 @@ bridges.test('rules hold on a later bridge, and beside a weir network, with one 
   await remove(host, 'both', 'near');
 });
 
+bridges.test('a rule on a name follows docker rename', async (host) => {
+  const address = await startBridged(host, 'before', { network: 'shop' });
+  await startBridged(host, 'caller', { network: 'shop', labels: ['weir.egress=after:80'] });
+  await denied('caller', address);
+  await host.docker('rename', 'before', 'after');
+  await eventually(() => passes('caller', address));
+  await host.docker('rename', 'after', 'before');
+  await eventually(() => denied('caller', address));
+  await remove(host, 'before', 'caller');
+});
+
 bridges.test(
   'a container with a mistake in its labels stays cut off, and the status says why',
   async (host) => {

@@ -117,6 +117,13 @@ export const PRIORITY: Field = {
   isHostOrder: true,
   load: (register) => meta(META.priority, register),
 };
+export const ETHER_TYPE: Field = { type: 10, size: 2, load: (register) => meta(META.etherType, register) };
+export const OUTPUT: Field = {
+  type: 41,
+  size: 16,
+  isHostOrder: true,
+  load: (register) => meta(META.output, register),
+};
 export const SOURCE_PORT = payload(HEADER.transport, 0, 2, 13);
 export const PORT = payload(HEADER.transport, 2, 2, 13);
 
@@ -172,6 +179,8 @@ export function nameLength(side: 'input' | 'output', length: number): Term {
 }
 
 export const etherType = (type: number): Term => [meta(META.etherType), compare(portBytes(type))];
+/** Matches the operation "reply". It must follow a condition on the type of the frame. */
+export const isArpReply: Term = [payload(HEADER.network, 6, 2).load(1), compare(portBytes(2))];
 export const hasInput: Term = [meta(META.inputIndex), compare(word(0), OPERATOR.notEqual)];
 export const protocol = (number: number): Term => [meta(META.protocol), compare(Buffer.of(number))];
 export const priority = (value: number): Term => [meta(META.priority), compare(word(value))];
