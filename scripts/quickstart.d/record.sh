@@ -2,7 +2,7 @@
 # The record of what quickstart has made, and therefore may remove. It outlasts a reboot, as those things do. Docker's objects
 # are listed by their ID, because the user may later give the same name to others:
 #
-#   agent                 the command in /usr/local/bin, and the units of systemd or the supervisor
+#   agent                 the command in /usr/local/bin with its link, and the units of systemd or the supervisor
 #   state                 weir's state and datapath; this host had none before
 #   container 4f0c…       likewise network and image
 

@@ -75,6 +75,7 @@ remove_agent() {
     "$weir" cleanup --firewall-only
     say "weir's state is older than quickstart's first run, and stays; to remove it: sudo bin/weir cleanup"
   fi
+  if [[ $(readlink "$command_link") == "$command" ]]; then rm -f "$command_link"; fi
   if is_own_command; then rm -f "$command"; fi
 }
 

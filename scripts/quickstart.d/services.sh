@@ -15,7 +15,7 @@ is_own_command() { [[ $command -ef $root/bin/weir ]] || grep -qsxF "$command_mar
 installed_weir() {
   local path
   for path in /usr/bin/weir /opt/weir/bin/weir; do
-    if [[ -x $path ]]; then echo "$path" && return; fi
+    if [[ -x $path && ! $path -ef $command ]]; then echo "$path" && return; fi
   done
   [[ -x $command ]] && ! is_own_command && echo "$command"
 }
@@ -98,6 +98,12 @@ install_command() {
   rm -f "$state/started"
 }
 
+# link_command: adds a link for a sudo that does not search /usr/local/bin, as on RHEL and newer Debian.
+link_command() {
+  [[ -n $sudo_path && :$sudo_path: != *":${command%/*}:"* && ! -e $command_link ]] || return 0
+  ln -sf "$command" "$command_link" 2>/dev/null || say "sudo does not search ${command%/*}; type: sudo $command"
+}
+
 install_units() {
   local unit changed=
   for unit in "${unit_names[@]}"; do
@@ -124,6 +130,7 @@ start_agent() {
     remember agent
   fi
   install_command
+  link_command
   if agent_ready && ! built_since "$state/started"; then return; fi
   say "starting the agent"
   if systemd; then

@@ -98,10 +98,10 @@ assert.deepEqual(
     removedPackages: packages.filter((name) => !installed.includes(name)),
     newServices: (await lines(SERVICES)).filter((name) => !services.includes(name) && !EXPECTED.test(name)),
     listeners: await lines('ss -Hlntup | grep -v containerd || true'),
-    node: await lines('command -v node || true'),
+    commands: await lines('command -v node; find /usr/sbin /usr/local/bin -name weir'),
     containers: await lines('docker ps -aq'),
     filesOfRoot: await lines('find /home/user -user root -prune'),
   },
-  { removedPackages: [], newServices: [], listeners: [], node: [], containers: [], filesOfRoot: [] },
+  { removedPackages: [], newServices: [], listeners: [], commands: [], containers: [], filesOfRoot: [] },
 );
 console.log(`both commands work on a clean Debian ${suite}`);

@@ -7,11 +7,11 @@ export const RECORD = '/etc/weir/made-by-quickstart';
 export const TIMEOUT = { timeoutMs: 480_000 };
 
 const OVERLAYS = `
-  for folder in /usr/local/bin /etc/systemd; do
+  for folder in /usr/local/bin /usr/sbin /etc/systemd; do
     mkdir -p "$0$folder/upper" "$0$folder/work"
     mount -t overlay overlay -o "lowerdir=$folder,upperdir=$0$folder/upper,workdir=$0$folder/work" "$folder"
   done
-  rm -f /usr/local/bin/weir /etc/systemd/system/weir.service
+  rm -f /usr/local/bin/weir /usr/sbin/weir /etc/systemd/system/weir.service
   for path in /usr/bin/weir /opt/weir/bin/weir; do [ ! -e $path ] || mount --bind /dev/null $path; done`;
 
 /** Hides the weir that this machine may have from a host, which would otherwise use or remove it. */

@@ -20,6 +20,7 @@ async function expectNothingLeft(host: LabHost): Promise<void> {
     '/var/lib/weir',
     '/run',
     '/usr/local/bin',
+    '/usr/sbin',
     '-name',
     '*weir*',
     '-not',
@@ -45,6 +46,12 @@ quickstart.test.long('creates its network again if the state of weir was deleted
   await host.run(['bash', '-c', 'kill -KILL -- "-$(cat /run/weir-quickstart/supervisor.pid)"']);
   await host.run(['sh', '-c', 'rm -r /var/lib/weir/* /run/weir']);
   assert.match(await host.run([QUICKSTART], TIMEOUT), MATRIX);
+});
+
+quickstart.test('the command is found by a sudo that does not search /usr/local/bin', async (host) => {
+  const sudo = ['env', 'SUDO_USER=nobody', 'PATH=/usr/sbin:/usr/bin:/sbin:/bin'];
+  await host.run([...sudo, QUICKSTART], TIMEOUT);
+  assert.match(await host.run([...sudo, 'weir', 'endpoint', 'list']), /weir-app1/);
 });
 
 quickstart.test('takes over what a quickstart without a record has made', async (host) => {
