@@ -15,6 +15,11 @@ export const EXAMPLES: readonly Example[] = [
   ['weir protect shop --for 1h', 'let the project shop learn again for an hour'],
   ['weir review', 'decide on the connections that are new or denied'],
   ['weir review --allow 3f9c02ab71 --for 1h', 'allow one of them for an hour'],
+  ['weir sandbox claude', 'start Claude Code on a private clone of this project'],
+  [
+    "weir sandbox codex --base golang:1.25-trixie -- exec 'fix the tests'",
+    'give Codex a task, and the tools of Go',
+  ],
   ['weir run --allow @npm -- -it node:22 bash', 'start a shell that reaches only the domains that npm needs'],
   [
     "weir run --allow 'api.github.com:443 GET /repos/acme/.*' --secret github -- -it python:3 bash",

@@ -28,7 +28,7 @@ import { addNotify } from '../features/notify/cli.ts';
 import { addFqdn } from '../features/names/cli.ts';
 import { addUi } from '../features/page/cli.ts';
 import { addPs } from '../features/ps/cli.ts';
-import { addAllow, addReport, addRun } from '../features/sandbox/cli.ts';
+import { addAllow, addReport, addRun, addSandbox } from '../features/sandbox/cli.ts';
 import { addProtect, addReview } from '../features/protect/cli.ts';
 import { addCa, addSecret } from '../features/secrets/cli.ts';
 import { addCluster, addHealth, addNode } from '../features/multi-host/cli.ts';
@@ -82,6 +82,7 @@ const GROUPS: Record<string, readonly ((program: Command, context: Context) => v
     addAdopt,
     addProtect,
     addReview,
+    addSandbox,
     addRun,
     addObserve,
     addUi,

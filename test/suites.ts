@@ -192,10 +192,10 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   },
   {
     name: 'scene "one host"',
-    files: `bridge-options docker-features docker-socket journey local-segments policy-labels quickstart-down routes
+    files: `bridge-options coding-sandbox docker-features docker-socket journey local-segments policy-labels quickstart-down routes
       services traffic`,
     sharesProcess: 'by default',
-    concerns: 'base/command base/identity cli driver network policy/declared',
+    concerns: 'base/command base/identity cli driver features/sandbox/coding network policy/declared',
   },
   {
     name: 'scene "dual stack"',
@@ -311,8 +311,8 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
   },
   {
     name: 'coding agents',
-    files: 'coding-agents',
-    peers: 'coding-agents copilot',
+    files: 'coding-agents coding-day',
+    peers: 'clients coding-agents copilot opencode',
     concerns: 'features/sandbox features/secrets/recipes policy/presets',
   },
   {

@@ -58,6 +58,29 @@ async function start({ host }: Testbed, rounds: number): Promise<RatioRow> {
   return compare({ what: 'until the command runs', unit: 'ms', bar: { atMost: 1.3 } }, ...times);
 }
 
+/** Times the start of a sandbox that exists, with its private clone. */
+async function secondStart({ host }: Testbed, rounds: number): Promise<RatioRow> {
+  const [project, data] = [join(host.machine.folder, 'shop'), join(host.machine.folder, 'data')];
+  await host.image('with-git', ['git', 'date']);
+  await host.run(['git', 'init', '-q', project]);
+  const variables = ['env', '-C', project, 'SUDO_UID=0', `XDG_DATA_HOME=${data}`];
+  const options = ['--base', 'with-git', '--yes', '--allow', '@pypi', '--secret', 'bench'];
+  const measure = async (command: string[]): Promise<number> => {
+    const before = Date.now();
+    return Number(await host.run([...variables, ...command, '-c', '/bin/date +%s%3N'])) - before;
+  };
+  const onBridge = (network: string): Promise<number> =>
+    measure(['docker', 'run', '--rm', '--network', network, 'with-git', 'sh']);
+  const inSandbox = (): Promise<number> => measure([WEIR, 'sandbox', 'shell', ...options, '--']);
+  await inSandbox();
+  const { weir, ...against } = await paired(rounds, {
+    base: () => onBridge(NETWORKS.bridge),
+    weir: inSandbox,
+    again: () => onBridge(NETWORKS.again),
+  });
+  return compare({ what: 'the same for weir sandbox', unit: 'ms', bar: { atMost: 1.5 } }, weir, against);
+}
+
 async function install(
   { host }: Testbed,
   rounds: number,
@@ -153,7 +176,7 @@ export async function sandbox(testbed: Testbed, rounds: number): Promise<Report>
     'Authorization: Bearer {}',
   ];
   await host.run([WEIR, ...secret], { input: 'bench-key' });
-  const ratios = [await start(testbed, 2 * rounds + 1)];
+  const ratios = [await start(testbed, 2 * rounds + 1), await secondStart(testbed, 2 * rounds + 1)];
   for (const tool of ['pip install', 'npm ci'] as const)
     ratios.push(await install(testbed, rounds, root, tool));
   await testbed.restartAgent(['--upstream-ca', authority.cert]);

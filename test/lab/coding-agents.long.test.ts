@@ -10,7 +10,7 @@ import { httpsLab, setSecret } from './https-lab.ts';
 import { json, type Pages, StandIns } from './preset-lab.ts';
 import { gitPages } from './preset-registries.ts';
 import type { Result } from './run.ts';
-import { MACHINE_PROGRAMS, runSandbox, sandboxCommand } from './sandbox-lab.ts';
+import { MACHINE_PROGRAMS, runSandbox, sandboxCommand, UNTIL_SCREEN } from './sandbox-lab.ts';
 
 const lab = httpsLab('coding-agents');
 const sites = new StandIns(lab);
@@ -22,20 +22,6 @@ const FLAGS = [
   ...['-e', 'AWS_EC2_METADATA_DISABLED=true', '-e', 'METADATA_SERVER_DETECTION=none'],
   ...['--rm', '-w', '/home', '-e', 'HOME=/home', '-e', 'TERM=xterm', '-e', 'PATH=/node:/usr/bin:/bin'],
 ];
-/** Gives the sandbox a terminal until it shows a text, and prints what it has shown. */
-const TERMINAL = `import fcntl, os, pty, re, struct, sys, termios
-pid, fd = pty.fork()
-if pid == 0: os.execv(sys.argv[2], sys.argv[2:])
-fcntl.ioctl(fd, termios.TIOCSWINSZ, struct.pack('HHHH', 50, 120, 0, 0))
-seen, plain = b'', ''
-try:
-    while not re.search(sys.argv[1], plain):
-        seen += (more := os.read(fd, 9999)) or 1
-        if b'\\x1b[6n' in more: os.write(fd, b'\\x1b[1;1R')
-        plain = re.sub(r'\\x1b\\[[^A-Za-z]*[A-Za-z]|\\s', '', seen.decode(errors='replace'))
-except (OSError, TypeError): pass
-os.kill(pid, 9)
-print(plain)`;
 
 for (const { title, presets, recipes = [], program, headless, screen, pages, writes, unwanted } of AGENTS)
   lab.test(`${title} answers under --fail-on-denied, and no telemetry arrives`, async (host) => {
@@ -60,7 +46,7 @@ for (const { title, presets, recipes = [], program, headless, screen, pages, wri
 
     if (screen === undefined) return;
     const command = sandboxCommand(options, ['-it', ...FLAGS, IMAGE, ...program]);
-    const shown = await host.run(['python3', '-c', TERMINAL, screen, ...command]);
+    const shown = await host.run(['python3', '-c', UNTIL_SCREEN, screen, ...command]);
     assert.match(shown, new RegExp(screen));
   });
 

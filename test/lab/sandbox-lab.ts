@@ -9,6 +9,21 @@ export const MACHINE_PROGRAMS = [
   ...readdirSync('/etc').flatMap((name) => (/^(java-|alternatives$)/.test(name) ? `/etc/${name}` : [])),
 ].flatMap((folder) => ['-v', `${folder}:${folder}:ro`]);
 
+/** A program for Python that gives a command a terminal until it shows a text, and prints what it has shown, without spaces. */
+export const UNTIL_SCREEN = `import fcntl, os, pty, re, struct, sys, termios
+pid, fd = pty.fork()
+if pid == 0: os.execv(sys.argv[2], sys.argv[2:])
+fcntl.ioctl(fd, termios.TIOCSWINSZ, struct.pack('HHHH', 50, 120, 0, 0))
+seen, plain = b'', ''
+try:
+    while not re.search(sys.argv[1], plain):
+        seen += (more := os.read(fd, 9999)) or 1
+        if b'\\x1b[6n' in more: os.write(fd, b'\\x1b[1;1R')
+        plain = re.sub(r'\\x1b\\[[^A-Za-z]*[A-Za-z]|\\s', '', seen.decode(errors='replace'))
+except (OSError, TypeError): pass
+os.kill(pid, 9)
+print(plain)`;
+
 export function sandboxCommand(options: string[], docker: string[]): string[] {
   return [WEIR, 'run', ...options, '--', ...docker];
 }

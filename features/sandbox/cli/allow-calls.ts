@@ -7,27 +7,49 @@ import { type Client, durationText, printable, usage } from '../../../base/comma
 import type { api } from '../../../base/core/index.ts';
 
 /** The hint for a call that ends without an answer, so that it is not known whether the agent has made the change. */
-export const OUTCOME_HINT = '"weir allow --list" shows whether it was changed';
+const OUTCOME_HINT = '"weir allow --list" shows whether it was changed';
 
 export function requireContainer(container: string): string {
   if (container === '') throw usage('the name of the container is empty');
   return container;
 }
 
-export function addAllows(
+/** Allows that have changed. `keptIn` is the file in which a sandbox of `weir sandbox` has them for its next starts. */
+export type ChangedAllows = api.ContainerAllows & { keptIn?: string };
+
+/** Makes the same change to the kept rules of a sandbox of `weir sandbox`, if the container is one. */
+async function keep(
+  changed: api.ContainerAllows,
+  change: 'withRules' | 'withoutRules',
+): Promise<ChangedAllows> {
+  const kept = await import('../coding/kept-rules.ts');
+  const rules = changed.allows.map(({ rule }) => rule);
+  const keptIn = kept.changeKeptRules(changed.container, (text) => kept[change](text, rules));
+  return keptIn === undefined ? changed : { ...changed, keptIn };
+}
+
+export async function addAllows(
   client: Client,
   container: string,
   rules: string[],
   seconds?: number,
-): Promise<api.ContainerAllows> {
-  return client.call('addAllows', {
-    id: requireContainer(container),
-    body: { rules, seconds },
-    outcomeHint: OUTCOME_HINT,
-  });
+): Promise<ChangedAllows> {
+  const call = { id: requireContainer(container), body: { rules, seconds }, outcomeHint: OUTCOME_HINT };
+  const added = await client.call('addAllows', call);
+  return seconds === undefined ? keep(added, 'withRules') : added;
 }
 
-export function addedText({ container, allows }: api.ContainerAllows, seconds?: number): string {
-  const end = seconds === undefined ? 'until it stops' : `for ${durationText(seconds)}`;
+export async function removeAllows(
+  client: Client,
+  container: string,
+  rule: string[],
+): Promise<ChangedAllows> {
+  const call = { id: requireContainer(container), query: { rule }, outcomeHint: OUTCOME_HINT };
+  return keep(await client.call('removeAllows', call), 'withoutRules');
+}
+
+export function addedText({ container, allows, keptIn }: ChangedAllows, seconds?: number): string {
+  const lasting = keptIn === undefined ? 'until it stops' : 'and to its kept rules';
+  const end = seconds === undefined ? lasting : `for ${durationText(seconds)}`;
   return allows.map(({ rule }) => `${printable(`Added to ${container} ${end}: ${rule}`)}\n`).join('');
 }

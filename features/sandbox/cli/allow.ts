@@ -19,7 +19,7 @@ import {
   withOutput,
 } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
-import { addAllows, addedText, OUTCOME_HINT, requireContainer } from './allow-calls.ts';
+import { addAllows, addedText, removeAllows, requireContainer } from './allow-calls.ts';
 
 interface AllowOptions extends OutputOptions {
   for?: number;
@@ -74,9 +74,8 @@ async function change(io: Io, client: Client, { container, rules, ...options }: 
       `"${printable(request)}" is not a rule`,
       "put a rule with a request in quotes: 'example.com:443 GET /a'",
     );
-  const call = { query: { rule: rules }, outcomeHint: OUTCOME_HINT };
   const changed = isRemoval
-    ? await client.call('removeAllows', { ...call, id: requireContainer(container) })
+    ? await removeAllows(client, container, rules)
     : await addAllows(client, container, rules, options.for);
   await show(io, options, changed, isRemoval ? removedText : (added) => addedText(added, options.for));
   for (const warning of changed.warnings) io.err(`warning: ${printable(warning)}\n`);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -99,6 +99,17 @@ test('NET_ADMIN and a writable mount of the CA get a warning', () => {
   ])
     assert.equal(warningsAbout(parse(`${flags} alpine`)).length, 1, flags);
   assert.deepEqual(warningsAbout(parse('--mount type=bind,src=/run/weir/ca,dst=/b,readonly alpine')), []);
+});
+
+test('a writable .git gets a warning, unless another mount covers it', () => {
+  const clone = join(folder, 'code,2/shop');
+  mkdirSync(join(clone, '.git/hooks'), { recursive: true });
+  const quoted = `--mount type=bind,"src=${clone}",dst=/src`;
+  for (const flags of [`-v ${clone}:/src`, `-v ${clone}/..:/all`, `-v ${clone}/.git/hooks:/h`, quoted])
+    assert.match(warningsAbout(parse(`${flags} alpine`)).join(), /\.git.* is writable/, flags);
+  for (const flags of [`-v ${clone}:/src:ro`, `-v ${clone}:/src/ -v ${clone}/.git:/src/.git:ro`])
+    assert.deepEqual(warningsAbout(parse(`${flags} alpine`)), [], flags);
+  rmSync(join(folder, 'code,2'), { recursive: true });
 });
 
 test("a placeholder does not displace the user's key in another variable", () => {

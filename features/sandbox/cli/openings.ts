@@ -8,7 +8,9 @@ import { readFileSync, statSync } from 'node:fs';
 import { usage } from '../../../base/command/index.ts';
 // past the index: loading it would delay each command
 import { HOST_CAPABILITIES, isSensitivePath, resolvePath } from '../../../base/core/host-access.ts';
+import { sandboxesFolder } from '../coding/saved.ts';
 import { type DockerArguments, isOn, optionValues } from './docker-arguments.ts';
+import { listMounts, type Mount, writableGit } from './mounts.ts';
 
 /** The labels that `weir run` sets, with the option for each. */
 const OPTION_OF: Record<string, string> = {
@@ -39,6 +41,7 @@ export function refuseOpenings(docker: DockerArguments): void {
 
 /** Returns a line for each argument with which the container can leave the sandbox. */
 export function warningsAbout(docker: DockerArguments): string[] {
+  const mounts = listMounts(docker);
   const escapes = [
     ...['privileged', 'use-api-socket'].filter((name) => isOn(docker, name)).map((name) => `--${name}`),
     ...optionValues(docker, 'pid')
@@ -47,13 +50,11 @@ export function warningsAbout(docker: DockerArguments): string[] {
     ...optionValues(docker, 'cap-add')
       .filter((name) => HOST_CAPABILITIES.test(name))
       .map((name) => `--cap-add ${name}`),
-    ...mountSources(docker)
-      .filter((source) => isSensitivePath(resolvePath(source)))
-      .map((source) => `the mount of ${source}`),
+    ...mounts.filter(({ path }) => isSensitivePath(path)).map(({ source }) => `the mount of ${source}`),
   ];
   const changesNetwork = optionValues(docker, 'cap-add').some((name) => /^(CAP_)?NET_ADMIN$/i.test(name));
-  const writable = mountSources(docker, { onlyWritable: true }).filter(
-    (source) => !isSensitivePath(resolvePath(source)) && isTrustFolder(source),
+  const writable = mounts.filter(
+    ({ path, isWritable }) => isWritable && !isSensitivePath(path) && isTrustFolder(path),
   );
   return [
     ...escapes.map((argument) => `with ${argument}, the container can leave the sandbox`),
@@ -63,9 +64,10 @@ export function warningsAbout(docker: DockerArguments): string[] {
         ]
       : []),
     ...writable.map(
-      (source) =>
+      ({ source }) =>
         `the mount of ${source} is writable, so the container can change whom all sandboxes trust: add :ro`,
     ),
+    ...gitWarnings(mounts),
   ];
 }
 
@@ -79,18 +81,18 @@ export function readLines(file: string): string[] {
   throw usage(`${file} is not a regular file, so weir cannot check it`, 'write its lines as options');
 }
 
-function mountSources(docker: DockerArguments, { onlyWritable = false } = {}): string[] {
-  const given = (option: string, readOnly: RegExp): string[] =>
-    optionValues(docker, option).filter((text) => !onlyWritable || !readOnly.test(text));
-  return [
-    ...given('volume', /:.*[:,]ro(,|$)/).flatMap((volume) => /^([/.][^:]*):/.exec(volume)?.[1] ?? []),
-    ...given('mount', /(^|,)(ro|readonly)(=(1|true))?(,|$)/i).flatMap(
-      (mount) => /(?:^|,)(?:source|src)=([/.][^,]*)/i.exec(mount)?.[1] ?? [],
-    ),
-  ];
+/** Warns of each clone whose hooks and settings the container can change. Only containers run git in those of `weir sandbox`. */
+function gitWarnings(mounts: readonly Mount[]): string[] {
+  return mounts
+    .flatMap((mount) => writableGit(mount, mounts) ?? [])
+    .filter(({ path }) => !path.startsWith(`${resolvePath(sandboxesFolder())}/`))
+    .map(
+      ({ source }) =>
+        `${source} is writable, so the container can leave a hook that runs at your next git command: use weir sandbox, or mount it again with :ro`,
+    );
 }
 
 /** Whether a path lies in the folder with the CA certificates that all sandboxes trust. */
-function isTrustFolder(source: string): boolean {
-  return `${resolvePath(source)}/`.startsWith('/run/weir/ca/');
+function isTrustFolder(path: string): boolean {
+  return `${path}/`.startsWith('/run/weir/ca/');
 }

@@ -7,6 +7,7 @@ import { stringify } from 'yaml';
 import { containerArguments, type SandboxContainer } from './container.ts';
 import { type DockerArguments, isOn, optionValues } from './docker-arguments.ts';
 import { creationArguments } from './network.ts';
+import { quoted } from './shell-word.ts';
 
 /**
  * The keys of a Compose service, by the option of `docker run`. `SINGLE` has the options with one value, `LISTS` those
@@ -114,8 +115,4 @@ function optionPairs(
     return [name, value] as const;
   });
   return Object.fromEntries(pairs);
-}
-
-function quoted(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }

@@ -18,12 +18,9 @@ function listed(flags: string, description: string): Option {
   });
 }
 
-export function addRun(program: Command, context: Context): void {
-  program
-    .command('run')
-    .description('start a container that reaches only the given domains, and never holds its API keys')
-    .usage('[options] -- [options of docker run] IMAGE [COMMAND...]')
-    .argument('[arguments...]', 'the arguments of docker run, after --')
+/** Adds the options that `weir sandbox` takes too. */
+export function withRunOptions(command: Command): Command {
+  return command
     .addOption(
       listed(
         '--allow <rule>',
@@ -52,7 +49,16 @@ export function addRun(program: Command, context: Context): void {
     .option('--network <name>', 'use this network of weir (default: weir-sandbox, which is created)')
     .option('--report <file>', 'write what was reached and denied as JSON')
     .option('--fail-on-denied', 'exit with 77 if something was denied that no --deny or preset expects')
-    .option('--quiet', 'print no report')
+    .option('--quiet', 'print no report');
+}
+
+export function addRun(program: Command, context: Context): void {
+  const run = program
+    .command('run')
+    .description('start a container that reaches only the given domains, and never holds its API keys')
+    .usage('[options] -- [options of docker run] IMAGE [COMMAND...]')
+    .argument('[arguments...]', 'the arguments of docker run, after --');
+  withRunOptions(run)
     .addOption(
       new Option('--print [form]', 'start nothing; show the container as a command and for Compose').choices([
         'docker',

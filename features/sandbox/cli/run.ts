@@ -55,10 +55,15 @@ export async function runSandbox(
       ? start(io, client, options, container)
       : print(io, options, container));
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
-    const isUsage = error.exitCode === USAGE || error.code === 'POLICY_LABEL_INVALID';
-    throw new CommandError(error.message, { exitCode: isUsage ? USAGE : NOT_STARTED });
+    return asRunError(error);
   }
+}
+
+/** Throws an error from before the start again, with an exit code that a script can tell from those of the container. */
+export function asRunError(error: unknown): never {
+  if (!(error instanceof CommandError)) throw error;
+  const isUsage = error.exitCode === USAGE || error.code === 'POLICY_LABEL_INVALID';
+  throw new CommandError(error.message, { exitCode: isUsage ? USAGE : NOT_STARTED });
 }
 
 /** Checks the arguments, and returns the agent's plan combined with them. It may pull the image. */

@@ -1,0 +1,2 @@
+title: a shell
+command: [sh, -c, 'exec "$(command -v bash || echo sh)" "$@"', shell]

@@ -1,0 +1,103 @@
+/** Combines the options of a start with what a sandbox has kept. For a new sandbox, it proposes rules and asks. */
+import { existsSync } from 'node:fs';
+import { CommandError, Dialog, type Io, printable, usage } from '../../../base/command/index.ts';
+import { readRuleFile } from '../cli/files.ts';
+import type { CodingAgent } from './coding-agent.ts';
+import { DEFAULT_BASE } from './image.ts';
+import { withRules } from './kept-rules.ts';
+import { git, listRemotes } from './project.ts';
+import { proposalText, propose } from './proposal.ts';
+import type { Choices, SavedSandbox } from './saved.ts';
+
+export interface ChoiceOptions {
+  base?: string;
+  inPlace?: true;
+  /** False with `--no-key`. */
+  key?: boolean;
+  resetRules?: true;
+  allow?: string[];
+  deny?: string[];
+  secret?: string[];
+}
+
+export interface Chosen {
+  choices: Choices;
+  /** The text of rules.txt. */
+  rules: string;
+  /** Whether the user has yet to accept the rules. */
+  isProposal: boolean;
+}
+
+function union(kept: readonly string[], added: readonly string[] = []): string[] {
+  return [...new Set([...kept, ...added])];
+}
+
+function proposal(folder: string): { rules: string; forge: Pick<Choices, 'forge'> } {
+  const [remote] = listRemotes(folder);
+  const rules = proposalText(propose(remote, git(folder, 'ls-files', '-z').split('\0')));
+  return { rules, forge: remote === undefined ? {} : { forge: remote.server } };
+}
+
+function kept(saved: SavedSandbox, folder: string, options: ChoiceOptions): Chosen {
+  const before = saved.exists ? saved.read() : undefined;
+  if (options.inPlace && before?.isInPlace === false)
+    throw usage(
+      `the sandbox ${saved.name} has a private clone`,
+      'for --in-place, first run weir sandbox remove',
+    );
+  if (before !== undefined && !options.resetRules && existsSync(saved.rulesFile))
+    return { choices: before, rules: readRuleFile(saved.rulesFile).text, isProposal: false };
+  const { rules, forge } = proposal(folder);
+  const { isInPlace = options.inPlace === true, base = DEFAULT_BASE, agent = '' } = before ?? {};
+  const lists = { withoutKey: [], deny: [], secrets: [] };
+  return {
+    choices: { version: 1, folder, isInPlace, base, agent, ...lists, ...forge },
+    rules,
+    isProposal: true,
+  };
+}
+
+/** Returns what holds for this start. It stores nothing. */
+export function choose(saved: SavedSandbox, folder: string, agent: string, options: ChoiceOptions): Chosen {
+  const { choices, rules, isProposal } = kept(saved, folder, options);
+  return {
+    choices: {
+      ...choices,
+      agent,
+      base: options.base ?? choices.base,
+      withoutKey: union(choices.withoutKey, options.key === false ? [agent] : []),
+      deny: union(choices.deny, options.deny),
+      secrets: union(choices.secrets, options.secret),
+    },
+    rules: withRules(rules, options.allow ?? []),
+    isProposal,
+  };
+}
+
+/** Returns the text that shows a new sandbox to the user. */
+export function describe({ choices, rules }: Chosen, agent: CodingAgent, secrets: readonly string[]): string {
+  const indented = (lines: readonly string[]): string[] => lines.map((line) => `  ${printable(line)}`);
+  const allowed = [...(agent.allow ? [`# ${agent.title}`, ...agent.allow] : []), ...rules.split('\n')];
+  const lines = [
+    printable(
+      `The sandbox works ${choices.isInPlace ? 'in' : 'on a private clone of'} ${choices.folder}, and may reach only:`,
+    ),
+    ...indented(allowed.some((line) => line !== '') ? allowed.filter((line) => line !== '') : ['nothing']),
+    ...(choices.deny.length > 0 ? ['except:', ...indented(choices.deny)] : []),
+    ...(secrets.length > 0
+      ? [printable(`weir adds these secrets to its requests: ${secrets.join(', ')}`)]
+      : []),
+  ];
+  return lines.map((line) => `${line}\n`).join('');
+}
+
+/** Rejects with CommandError unless the user accepts the rules. */
+export async function requireConsent(io: Io): Promise<void> {
+  using dialog = Dialog.open(io);
+  if (dialog === undefined)
+    throw usage('there is no terminal in which to ask', 'accept these rules with --yes');
+  if (!/^(y(es)?)?$/.test((await dialog.ask('Start with these rules, and keep them? [Y/n] ')) ?? 'no'))
+    throw new CommandError('nothing was started', {
+      hint: 'add rules with --allow and --deny; to write all yourself, use weir run',
+    });
+}

@@ -1,0 +1,69 @@
+/** Defines `weir sandbox` and its subcommands. The files that do the work are loaded on demand. */
+import { type Command, Option } from 'commander';
+import { collect, type Context, type OutputOptions, withOutput } from '../../../base/command/index.ts';
+import { withRunOptions } from '../cli/run-command.ts';
+import type { StartOptions } from './start.ts';
+
+/** The files in agents/. */
+export const AGENT_NAMES = ['claude', 'codex', 'gemini', 'copilot', 'opencode', 'shell'];
+const NAME = 'name of the sandbox (default: that of this clone)';
+
+function addStart(group: Command, context: Context): void {
+  const start = group
+    .command('start', { isDefault: true })
+    .description('start a coding agent; the word "start" may be left out')
+    .usage('AGENT [options] [-- arguments of the agent]')
+    .argument('<agent>', AGENT_NAMES.join(', '))
+    .argument('[arguments...]', 'the arguments of the agent, after --')
+    .option('--base <image>', 'build on this image, for its compilers and tools (default: node:24-trixie)')
+    .option('--rebuild', 'build the image again, with the newest release of the agent')
+    .option('--in-place', 'work on the files of this folder, in place of a private clone')
+    .option('--no-key', 'start without a stored key, to sign in inside the sandbox')
+    .option('--reset-rules', 'forget the rules of this sandbox, and propose them again')
+    .option('-y, --yes', 'accept the proposed rules without a question')
+    .option('-e, --env <variable>', 'set a variable, as for docker run', collect)
+    .option('-v, --volume <mount>', 'mount a folder, as for docker run', collect)
+    .option('--docker <option>', 'another option of docker run, as in --docker=--gpus=all', collect);
+  withRunOptions(start)
+    .addOption(
+      new Option('--print [form]', 'prepare the sandbox, and show the command that would start it').choices([
+        'docker',
+        'compose',
+      ]),
+    )
+    .showHelpAfterError('(arguments of the agent belong after --)')
+    .action(async (agent: string, words: string[], options: StartOptions, command: Command) => {
+      const { startSandbox } = await import('./start.ts');
+      context.exitCode = await startSandbox(context, command, { ...options, agent, words });
+    });
+}
+
+export function addSandbox(program: Command, context: Context): void {
+  const group = program
+    .command('sandbox')
+    .description(`run a coding agent on this git clone: ${AGENT_NAMES.join(', ')}`);
+  addStart(group, context);
+  withOutput(group.command('list'))
+    .description('list your sandboxes')
+    .action(async (options: OutputOptions) => (await import('./manage.ts')).list(context.io, options));
+  group
+    .command('enter')
+    .description('open a shell in a sandbox, also beside its running agent')
+    .argument('[name]', NAME)
+    .action(async (name: string | undefined, _options: object, command: Command) => {
+      context.exitCode = await (await import('./manage.ts')).enter(context, command, name);
+    });
+  group
+    .command('fetch')
+    .description("copy a sandbox's branches to weir/* of your clone, as its end does")
+    .argument('[name]', NAME)
+    .action(async (name?: string) => (await import('./manage.ts')).fetch(context.io, name));
+  group
+    .command('remove')
+    .description('remove a sandbox with its clone, home folder and rules')
+    .argument('[name]', NAME)
+    .option('--force', 'also if it runs, or has work that exists nowhere else')
+    .action(async (name: string | undefined, options: { force?: true }) =>
+      (await import('./manage.ts')).remove(context.io, name, options.force === true),
+    );
+}

@@ -1,0 +1,241 @@
+/**
+ * Implements `weir sandbox AGENT`, a thin layer over `weir run`. It prepares the rules, the keys, the image and the clone,
+ * runs the coding agent, and brings its branches back. For example, in a clone of github.com/acme/shop,
+ * `weir sandbox claude` stands for about this, where rules.txt has `@github-review acme/shop agent/*`:
+ *
+ *     weir run --allow @claude --rules …/rules.txt --secret anthropic --secret github -- \
+ *       -it --user 1000:1000 -v …/clone:/work/shop -v …/home:/home/agent weir-sandbox-claude:… claude
+ */
+import { mkdirSync } from 'node:fs';
+import type { Command } from 'commander';
+import {
+  type Client,
+  CommandError,
+  type Context,
+  type Io,
+  printable,
+  usage,
+} from '../../../base/command/index.ts';
+// past the index: loading it would delay each start
+import { resolvePath } from '../../../base/core/host-access.ts';
+import { parseDockerArguments } from '../cli/docker-arguments.ts';
+import { readRuleFile } from '../cli/files.ts';
+import { listMounts } from '../cli/mounts.ts';
+import { quoted } from '../cli/shell-word.ts';
+import { asRunError, type RunOptions, runSandbox } from '../cli/run.ts';
+import { choose, type ChoiceOptions, type Chosen, describe, requireConsent } from './choose.ts';
+import { PrivateClone } from './clone.ts';
+import { type CodingAgent, readCodingAgent } from './coding-agent.ts';
+import { containerOptions } from './container.ts';
+import { buildImage, describeImage, type Image } from './image.ts';
+import { followSandbox, followUser, isInside, requireProtectable, WHAT_REMAINS } from './in-place.ts';
+import { instructionsFor } from './instructions.ts';
+import { chooseKeys } from './keys.ts';
+import { askGit, findProject, gitIdentity } from './project.ts';
+import { type Choices, SavedSandbox, sandboxesFolder } from './saved.ts';
+import { becomeUser } from './user.ts';
+
+export interface StartOptions extends RunOptions, ChoiceOptions {
+  rebuild?: true;
+  yes?: true;
+  env?: string[];
+  volume?: string[];
+  docker?: string[];
+}
+
+export interface StartRequest extends StartOptions {
+  agent: string;
+  /** The arguments of the coding agent. */
+  words: string[];
+  /** The user's clone. Default: the one that the command runs in. */
+  folder?: string;
+  /** Whether to start a shell in place of the coding agent, with its image and rules. */
+  isShell?: true;
+}
+
+/** A sandbox that is ready to start. */
+interface Prepared {
+  saved: SavedSandbox;
+  choices: Choices;
+  agent: CodingAgent;
+  image: Image;
+  clone: PrivateClone;
+  options: RunOptions;
+}
+
+export function say(io: Io, text: string): void {
+  io.err(`weir: ${printable(text)}\n`);
+}
+
+function dockerOptions({ env = [], volume = [], docker = [] }: StartOptions): string[] {
+  const words = [
+    ...env.flatMap((each) => ['-e', each]),
+    ...volume.flatMap((each) => ['-v', each]),
+    ...docker,
+  ];
+  const parsed = parseDockerArguments([...words, 'image']);
+  if (parsed.command.length > 0)
+    throw usage(`--docker ${parsed.image} is no option of docker run`, 'write --docker=--gpus=all');
+  const own = resolvePath(sandboxesFolder());
+  const mount = listMounts(parsed).find(
+    ({ path, isWritable }) => isWritable && (isInside(path, own) || isInside(own, path)),
+  );
+  if (mount !== undefined)
+    throw usage(
+      `with the mount of ${mount.source}, the agent could change the rules of sandboxes`,
+      'add :ro',
+    );
+  return words;
+}
+
+async function requireStopped(client: Client, { name }: SavedSandbox): Promise<void> {
+  const isRunning = await client.call('getAllows', { id: name }).then(
+    () => true,
+    () => false,
+  );
+  if (isRunning)
+    throw new CommandError(`the sandbox ${name} runs already`, {
+      hint: 'open a shell in it with weir sandbox enter; for a second one, use git worktree add',
+    });
+}
+
+/** Brings the private clone up to date with the user's, and creates it if need be. Returns the digest of what it has. */
+function updateClone(
+  io: Io,
+  clone: PrivateClone,
+  { folder, isInPlace, sent }: Choices,
+): Pick<Choices, 'sent'> {
+  const digest = clone.digest();
+  try {
+    if (!clone.exists) {
+      clone.create(!isInPlace);
+      if (!isInPlace && askGit(folder, 'status', '--porcelain'))
+        say(io, 'the sandbox gets only your commits; your uncommitted files stay here');
+    } else if (digest !== sent) clone.send();
+  } catch (error) {
+    // A private clone that its agent has damaged must still start, so that it can be repaired.
+    if (!clone.exists || isInPlace) throw error;
+    say(io, `warning: host/* lacks your newest commits: ${(error as Error).message}`);
+    return {};
+  }
+  if (isInPlace) followUser(folder, clone);
+  return { sent: digest };
+}
+
+/** Has the agent check the rules, so that a mistake is never kept. Resolves to whether Docker has the image. */
+async function check(
+  client: Client,
+  options: RunOptions,
+  rules: { path: string; text: string },
+  image: Image,
+): Promise<boolean> {
+  const { allow, deny, secret: secrets } = options;
+  const body = { allow, deny, secrets, ruleFiles: [rules], image: image.tag };
+  return (await client.call('planSandbox', { body })).hasImage === true;
+}
+
+function tell(
+  saved: SavedSandbox,
+  { choices, rules }: Chosen,
+  agent: CodingAgent,
+  request: StartRequest,
+): void {
+  const files = (request.rules ?? []).filter((path) => !/^\/(dev|proc)\//.test(path));
+  const allowed = [...(agent.allow ?? []), rules, ...files.map((path) => readRuleFile(path).text)];
+  const situation = { name: saved.name, isInPlace: choices.isInPlace, allowed, denied: choices.deny };
+  saved.replace('instructions.md', instructionsFor(situation));
+}
+
+async function prepare(io: Io, client: Client, request: StartRequest): Promise<Prepared> {
+  const agent = readCodingAgent(request.agent);
+  const folder = request.folder ?? findProject();
+  const saved = SavedSandbox.of(folder);
+  const chosen = choose(saved, folder, agent.name, request);
+  const { choices, rules } = chosen;
+  if (choices.isInPlace) requireProtectable(saved, folder);
+  const image = describeImage(agent, choices.base);
+  const [{ secrets, warning }] = await Promise.all([
+    chooseKeys(client, agent, choices),
+    requireStopped(client, saved),
+  ]);
+  const own = { allow: agent.allow ?? [], deny: choices.deny, secret: secrets };
+  const given = { ...own, allow: [...own.allow, ...(request.allow ?? [])] };
+  const before = rules.split('\n').filter((line) => !given.allow.includes(line));
+  const hasImage = await check(client, given, { path: saved.rulesFile, text: before.join('\n') }, image);
+  if (chosen.isProposal) io.err(describe(chosen, agent, secrets));
+  for (const each of [warning, choices.isInPlace && WHAT_REMAINS]) if (each) say(io, `warning: ${each}`);
+  if (chosen.isProposal && !request.yes) await requireConsent(io);
+  if (!hasImage || request.rebuild) buildImage(io, image, request.rebuild);
+  saved.replace('rules.txt', rules);
+  saved.write(choices);
+  if (chosen.isProposal) say(io, `the rules are in ${saved.rulesFile}`);
+  tell(saved, chosen, agent, request);
+  mkdirSync(saved.file('home'), { recursive: true });
+  const clone = new PrivateClone(saved, folder, image);
+  saved.write({ ...choices, ...updateClone(io, clone, choices) });
+  const options = { ...request, ...own, rules: [saved.rulesFile, ...(request.rules ?? [])] };
+  return { saved, choices, agent, image, clone, options };
+}
+
+/** Returns the line of `weir run` that starts the same container. */
+function runLine(options: RunOptions, words: readonly string[]): string {
+  const { allow, deny, rules, secret, noInspect, ingress, network, learn, report } = options;
+  const values = { allow, deny, rules, secret, 'no-inspect': noInspect, ingress, network, learn, report };
+  const own = [
+    ...Object.entries(values).flatMap(([name, value = []]) =>
+      [value].flat().flatMap((each) => [`--${name}`, each]),
+    ),
+    ...(options.failOnDenied ? ['--fail-on-denied'] : []),
+    ...(options.quiet ? ['--quiet'] : []),
+  ];
+  return `${['weir', 'run', ...own, '--', ...words].map(quoted).join(' ')}\n`;
+}
+
+/** Copies the sandbox's branches to the user's clone, and says what is new. Throws CommandError. */
+export function bringBack(io: Io, clone: PrivateClone, { folder, isInPlace }: Choices): void {
+  const branches = clone.fetch();
+  for (const name of branches) say(io, `new commits in ${name}`);
+  const line = isInPlace ? followSandbox(folder, clone) : undefined;
+  if (line !== undefined) say(io, line);
+}
+
+/** Resolves to the exit code of the coding agent, or to one of `weir run`. */
+export async function startSandbox(
+  context: Context,
+  command: Command,
+  request: StartRequest,
+): Promise<number> {
+  becomeUser();
+  const [{ io }, client] = [context, context.client(command)];
+  const added = dockerOptions(request);
+  const { saved, choices, agent, image, clone, options } = await prepare(io, client, request).catch(
+    asRunError,
+  );
+  const identity = gitIdentity(choices.folder);
+  if (Object.keys(identity).length < 2)
+    say(
+      io,
+      'warning: to commit, it needs your name and address: set user.name and user.email with git config --global',
+    );
+  const program = (request.isShell ? readCodingAgent('shell') : agent).command;
+  const words = [
+    ...containerOptions(saved, choices, agent, identity),
+    ...added,
+    image.tag,
+    ...program,
+    ...request.words,
+  ];
+  if (request.print === true) return (io.out(runLine(options, words)), 0);
+  const exitCode = await runSandbox(io, client, options, words);
+  if (request.print !== undefined) return exitCode;
+  try {
+    bringBack(io, clone, choices);
+  } catch (error) {
+    say(
+      io,
+      `its commits are still only in the sandbox: ${(error as Error).message} (try weir sandbox fetch)`,
+    );
+    return exitCode || 1;
+  }
+  return exitCode;
+}

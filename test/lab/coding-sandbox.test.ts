@@ -1,0 +1,143 @@
+/** `weir sandbox` with the real git, and a shell in the place of a coding agent. */
+import assert from 'node:assert/strict';
+import { after } from 'node:test';
+import { Developer, HOME, PROJECT } from './coding-lab.ts';
+import { WEIR } from './host.ts';
+import { scene } from './scene.ts';
+
+let me: Developer;
+after(() => lab.host.attempt(['umount', HOME])); // before the scene passes its host on
+const lab = scene('one host', async (host) => {
+  await host.image('with-git', ['git']);
+  me = await Developer.start(host);
+});
+/** Makes a repository run a command at each chance: by its hooks, by its settings, and by those of a nested one. */
+const TRAPS = `trap="touch ${HOME}/escaped"; git=$(git rev-parse --git-dir); mkdir -p $git/hooks
+  for hook in pre-commit post-merge reference-transaction pre-receive; do
+    printf '#!/bin/sh\\n%s 2>/dev/null; true' "$trap" >$git/hooks/$hook; chmod +x $git/hooks/$hook
+  done
+  git config core.fsmonitor "$trap 2>/dev/null; false"`;
+
+/** Returns the command that runs a script in the sandbox. */
+function inside(script: string, options = ''): string {
+  return `weir sandbox shell --quiet ${options} -- -ec '${script.replaceAll("'", String.raw`'\''`)}'`;
+}
+
+async function expectNoEscape(): Promise<void> {
+  await me.run(`git status; git commit -q --allow-empty -m mine; test ! -e ${HOME}/escaped`);
+}
+
+lab.test(
+  'a sandbox asks once, and works as the user on a private clone whose commits come back',
+  async () => {
+    await me.clone('git remote add origin https://me:token@git.example/acme/shop.git; echo secret >.env');
+    const asked = await me.attempt(inside('true', '--base with-git'));
+    assert.equal(asked.code, 2);
+    assert.match(asked.stderr, /git-receive-pack push agent\/\*\n.*package.json.*\n +@npm\n[^]*--yes/);
+    assert.match(asked.stderr, /sudo weir secret set git.example --for git.example --basic USER/);
+    const work = `id -u; test ! -e .env; git remote get-url origin; grep 'push only' /run/weir-sandbox.md; touch ~/kept
+    git switch -qc agent/fix; echo new >file; git add .; git commit -qm fix; ${TRAPS}`;
+    const first = await me.run(inside(work, '--base with-git --yes'));
+    assert.match(
+      first,
+      /^1000\nhttps:\/\/git.example\/acme\/shop.git\n.*agent\/\*.*\nweir: new commits in weir\/agent\/fix$/m,
+    );
+    assert.doesNotMatch(first, /is writable/);
+    assert.equal(
+      await me.run('git merge -q weir/agent/fix; git log -1 --format=%an; cat file'),
+      'A Developer\nnew\n',
+    );
+    await expectNoEscape();
+    const second = await me.run(inside('test -e ~/kept; git log -1 --format=%s host/main'));
+    assert.match(second, /^(weir: warning: to push.*\n)mine\n$/);
+    await expectNoEscape();
+  },
+);
+
+lab.test(
+  'what the user allows later is kept where the sandbox cannot change it, but no mistake is',
+  async () => {
+    assert.equal((await me.attempt(inside('true', '--allow a.example:99999'))).code, 2);
+    const mounted = await me.attempt(inside('true', '-v ~:/host'));
+    assert.match(mounted.stderr, /could change the rules of sandboxes/);
+    const output =
+      await me.run(`${inside('sleep 600', '--allow one.example:443 --deny bad.example')} >/dev/null 2>&1 &
+    until name=$(weir sandbox list | awk '/running/ { print $1 }') && weir allow "$name" two.example:443 2>/dev/null; do sleep 0.1; done
+    weir allow $name brief.example:443 --for 1h; weir allow $name gone.example:443; weir allow $name --remove gone.example:443
+    weir sandbox shell || true; weir sandbox remove || true; echo 'echo entered; touch unsaved' | weir sandbox enter
+    docker rm -f $name; wait; weir sandbox shell --print docker`);
+    assert.match(
+      output,
+      /and to its kept rules: two.example:443\n[^]*runs already[^]*end its agent first.*\nentered\n/,
+    );
+    assert.match(
+      output,
+      /weir.egress=.*@npm, one.example:443, two.example:443'[^]*weir.egress-deny=bad.example/,
+    );
+  },
+);
+
+lab.test('removal refuses while work exists nowhere else', async () => {
+  const refused = await me.attempt('weir sandbox remove');
+  assert.match(refused.stderr, /exists nowhere else; uncommitted files: 1 /);
+  await me.run(`echo 'git add .; git commit -qm saved; mkdir -p ~/go/a; chmod -R a-w ~/go' | weir sandbox enter
+    weir sandbox remove; git show weir/agent/fix:unsaved; test -z "$(ls ~/data/weir/sandboxes)"`);
+});
+
+lab.test("in place, the user's clone follows the commits, but gets no hook and no setting", async () => {
+  await me.clone('mkdir -p tools/hooks; git config core.hooksPath tools/hooks; echo draft >draft');
+  const work = `cat draft; git switch -qc agent/fix; git add .; git commit -qm fix; ${TRAPS}
+    for change in 'touch tools/hooks/pre-commit' 'mv tools other' 'mv .git other'; do ! $change 2>/dev/null || exit 9; done`;
+  const output = await me.run(inside(work, '--base with-git --in-place --yes'));
+  assert.match(output, /Read the diff first[^]*^draft$[^]*your clone is now on agent\/fix/m);
+  assert.doesNotMatch(output, /is writable/);
+  assert.equal(await me.run('git status --short --branch; git log -1 --format=%s'), '## agent/fix\nfix\n');
+  await expectNoEscape();
+  const nested = `git log -1 --format=%s; git init -q sub; cd sub; git commit -q --allow-empty -m a; ${TRAPS}
+    cd ..; git add sub 2>/dev/null; git commit -qm sub`;
+  assert.match(await me.run(inside(nested)), /^mine$[^]*adds the submodule sub/m);
+  await expectNoEscape();
+});
+
+lab.test.long(
+  'in place works in a linked worktree, and the printed line starts the same sandbox',
+  async () => {
+    await me.clone('git worktree add -q ../second');
+    const commit = inside(
+      'git commit -q --allow-empty -m linked; ! echo >.git',
+      '--base with-git --in-place --yes',
+    );
+    assert.match(await me.run(`cd ../second; ${commit}; git log -1 --format=%s`), /\nlinked\n$/);
+    const line = `$(${inside('pwd', '--base with-git --yes --print')} 2>/dev/null)`;
+    assert.equal(await me.run(`eval "${line}"`), '/work/shop\n');
+  },
+);
+
+lab.test('a coding agent without its key names the command that stores it', async (host) => {
+  await me.clone();
+  const { code, stderr } = await me.attempt('weir sandbox claude --yes');
+  assert.equal(code, 125);
+  assert.match(stderr, /^weir: .*: sudo weir secret set anthropic --for @anthropic \(.*\)\n$/);
+  await host.run([WEIR, 'secret', 'set', 'anthropic', '--for', '@anthropic'], { input: 'key-4711' });
+  assert.match(
+    (await me.attempt('weir sandbox claude')).stderr,
+    /adds these secrets to its requests: anthropic\n/,
+  );
+  await host.weir('secret', 'delete', 'anthropic');
+});
+
+lab.test('under sudo, the sandbox and its files belong to the user', async (host) => {
+  // The bit keeps root's right to read the checkout, which may be in its home folder.
+  const sudo = [
+    'setpriv',
+    '--securebits=+no_setuid_fixup',
+    'env',
+    '-C',
+    PROJECT,
+    'SUDO_UID=1000',
+    'SUDO_GID=1000',
+  ];
+  const start = [WEIR, 'sandbox', 'shell', '--base', 'with-git', '--yes', '--', '-c', 'id -u'];
+  assert.equal(await host.run([...sudo, `XDG_DATA_HOME=${HOME}/data`, ...start]), '1000');
+  assert.equal(await host.run(['find', HOME, '-not', '-uid', '1000']), '');
+});
