@@ -4,7 +4,6 @@ import { CommandError, Dialog, type Io, printable, usage } from '../../../base/c
 import { readRuleFile } from '../cli/files.ts';
 import type { CodingAgent } from './coding-agent.ts';
 import { DEFAULT_BASE } from './image.ts';
-import { withRules } from './kept-rules.ts';
 import { git, listRemotes } from './project.ts';
 import { proposalText, propose } from './proposal.ts';
 import type { Choices, SavedSandbox } from './saved.ts';
@@ -22,7 +21,7 @@ export interface ChoiceOptions {
 
 export interface Chosen {
   choices: Choices;
-  /** The text of rules.txt. */
+  /** The text of rules.txt, without the entries of `--allow`. */
   rules: string;
   /** Whether the user has yet to accept the rules. */
   isProposal: boolean;
@@ -69,7 +68,7 @@ export function choose(saved: SavedSandbox, folder: string, agent: string, optio
       deny: union(choices.deny, options.deny),
       secrets: union(choices.secrets, options.secret),
     },
-    rules: withRules(rules, options.allow ?? []),
+    rules,
     isProposal,
   };
 }

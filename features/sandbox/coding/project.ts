@@ -20,6 +20,8 @@ const SSH_SERVERS: Record<string, string> = {
   'altssh.gitlab.com': 'gitlab.com',
 };
 
+class GitFailure extends CommandError {}
+
 /** Returns the output of git. Throws CommandError with git's message. */
 export function git(folder: string, ...words: string[]): string {
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !LOCATION.test(name)));
@@ -27,7 +29,7 @@ export function git(folder: string, ...words: string[]): string {
   const { error, status, stdout, stderr } = spawnSync('git', ['-C', folder, ...words], options);
   if (error !== undefined)
     throw new CommandError(`cannot start git: ${error.message}`, { hint: 'install git' });
-  if (status !== 0) throw new CommandError(`git has failed: ${stderr.trim()}`, { code: 'GIT' });
+  if (status !== 0) throw new GitFailure(`git has failed: ${stderr.trim()}`);
   return stdout.replace(/\n$/, '');
 }
 
@@ -36,7 +38,7 @@ export function askGit(folder: string, ...words: string[]): string | undefined {
   try {
     return git(folder, ...words);
   } catch (error) {
-    if ((error as CommandError).code === 'GIT') return undefined;
+    if (error instanceof GitFailure) return undefined;
     throw error;
   }
 }

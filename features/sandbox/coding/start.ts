@@ -30,6 +30,7 @@ import { containerOptions } from './container.ts';
 import { buildImage, describeImage, type Image } from './image.ts';
 import { followSandbox, followUser, isInside, requireProtectable, WHAT_REMAINS } from './in-place.ts';
 import { instructionsFor } from './instructions.ts';
+import { withRules } from './kept-rules.ts';
 import { chooseKeys } from './keys.ts';
 import { askGit, findProject, gitIdentity } from './project.ts';
 import { type Choices, SavedSandbox, sandboxesFolder } from './saved.ts';
@@ -53,15 +54,22 @@ export interface StartRequest extends StartOptions {
   isShell?: true;
 }
 
-/** A sandbox that is ready to start. */
-interface Prepared {
+/** A sandbox before anything is stored. */
+interface Draft extends Chosen {
   saved: SavedSandbox;
-  choices: Choices;
   agent: CodingAgent;
   image: Image;
-  clone: PrivateClone;
-  options: RunOptions;
 }
+
+interface Agreed {
+  /** The new text of rules.txt. */
+  rules: string;
+  /** The options of `weir run`. */
+  options: RunOptions;
+  hasImage: boolean;
+}
+
+type Prepared = Draft & { clone: PrivateClone; options: RunOptions };
 
 export function say(io: Io, text: string): void {
   io.err(`weir: ${printable(text)}\n`);
@@ -122,59 +130,50 @@ function updateClone(
   return { sent: digest };
 }
 
-/** Has the agent check the rules, so that a mistake is never kept. Resolves to whether Docker has the image. */
-async function check(
-  client: Client,
-  options: RunOptions,
-  rules: { path: string; text: string },
-  image: Image,
-): Promise<boolean> {
-  const { allow, deny, secret: secrets } = options;
-  const body = { allow, deny, secrets, ruleFiles: [rules], image: image.tag };
-  return (await client.call('planSandbox', { body })).hasImage === true;
-}
-
-function tell(
-  saved: SavedSandbox,
-  { choices, rules }: Chosen,
-  agent: CodingAgent,
-  request: StartRequest,
-): void {
+/** Writes the instructions. A file of `--rules` that is a pipe can be read only once, so it is left out. */
+function tell({ saved, agent, choices, rules }: Draft, request: StartRequest): void {
   const files = (request.rules ?? []).filter((path) => !/^\/(dev|proc)\//.test(path));
   const allowed = [...(agent.allow ?? []), rules, ...files.map((path) => readRuleFile(path).text)];
   const situation = { name: saved.name, isInPlace: choices.isInPlace, allowed, denied: choices.deny };
   saved.replace('instructions.md', instructionsFor(situation));
 }
 
+/** Has weir check the rules, so that no mistake is kept, and has the user accept those of a new sandbox. */
+async function agree(io: Io, client: Client, request: StartRequest, draft: Draft): Promise<Agreed> {
+  const { saved, agent, image, choices, isProposal } = draft;
+  const { secrets, warning } = await chooseKeys(client, agent, choices);
+  const [own, added] = [agent.allow ?? [], request.allow ?? []];
+  const ruleFiles = [{ path: saved.rulesFile, text: draft.rules }];
+  const body = { allow: [...own, ...added], deny: choices.deny, secrets, ruleFiles, image: image.tag };
+  const { hasImage } = await client.call('planSandbox', { body });
+  const rules = withRules(draft.rules, added);
+  if (isProposal) io.err(describe({ ...draft, rules }, agent, secrets));
+  for (const each of [warning, choices.isInPlace && WHAT_REMAINS]) if (each) say(io, `warning: ${each}`);
+  if (isProposal && !request.yes) await requireConsent(io);
+  const files = [saved.rulesFile, ...(request.rules ?? [])];
+  const options = { ...request, allow: own, deny: choices.deny, secret: secrets, rules: files };
+  return { rules, options, hasImage: hasImage === true };
+}
+
 async function prepare(io: Io, client: Client, request: StartRequest): Promise<Prepared> {
   const agent = readCodingAgent(request.agent);
   const folder = request.folder ?? findProject();
   const saved = SavedSandbox.of(folder);
+  await requireStopped(client, saved);
   const chosen = choose(saved, folder, agent.name, request);
-  const { choices, rules } = chosen;
+  const { choices } = chosen;
   if (choices.isInPlace) requireProtectable(saved, folder);
-  const image = describeImage(agent, choices.base);
-  const [{ secrets, warning }] = await Promise.all([
-    chooseKeys(client, agent, choices),
-    requireStopped(client, saved),
-  ]);
-  const own = { allow: agent.allow ?? [], deny: choices.deny, secret: secrets };
-  const given = { ...own, allow: [...own.allow, ...(request.allow ?? [])] };
-  const before = rules.split('\n').filter((line) => !given.allow.includes(line));
-  const hasImage = await check(client, given, { path: saved.rulesFile, text: before.join('\n') }, image);
-  if (chosen.isProposal) io.err(describe(chosen, agent, secrets));
-  for (const each of [warning, choices.isInPlace && WHAT_REMAINS]) if (each) say(io, `warning: ${each}`);
-  if (chosen.isProposal && !request.yes) await requireConsent(io);
-  if (!hasImage || request.rebuild) buildImage(io, image, request.rebuild);
+  const draft = { ...chosen, saved, agent, image: describeImage(agent, choices.base) };
+  const { rules, options, hasImage } = await agree(io, client, request, draft);
+  if (!hasImage || request.rebuild) buildImage(io, draft.image, request.rebuild);
   saved.replace('rules.txt', rules);
   saved.write(choices);
   if (chosen.isProposal) say(io, `the rules are in ${saved.rulesFile}`);
-  tell(saved, chosen, agent, request);
+  tell({ ...draft, rules }, request);
   mkdirSync(saved.file('home'), { recursive: true });
-  const clone = new PrivateClone(saved, folder, image);
+  const clone = new PrivateClone(saved, folder, draft.image);
   saved.write({ ...choices, ...updateClone(io, clone, choices) });
-  const options = { ...request, ...own, rules: [saved.rulesFile, ...(request.rules ?? [])] };
-  return { saved, choices, agent, image, clone, options };
+  return { ...draft, clone, options };
 }
 
 /** Returns the line of `weir run` that starts the same container. */
