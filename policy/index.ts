@@ -247,6 +247,7 @@ export type { DeniedName } from './rule.ts';
 export { fieldKey, IN_QUERY, secretBindings } from './secret-use.ts';
 export {
   type Body,
+  FIELD_METHODS,
   type Operations,
   operationWords,
   SERVER_WIDE,

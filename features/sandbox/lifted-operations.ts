@@ -5,20 +5,21 @@
  * Allow rules add up, so an entry that allows any body for a path overrides one that lists operations for it. For
  * example, `github.com:443` beside an entry that allows only `push agent/*` there allows a push to every branch.
  *
- * To find such pairs, each entry (`item`) is split into `Grant`s: what it allows for POST, the method whose bodies the
- * proxy checks.
+ * To find such pairs, each entry (`item`) is split into `Grant`s: what it allows for POST, PUT and PATCH, the methods whose
+ * bodies the proxy checks.
  */
-import { type Rule, selectsName, sharesTcpPort, splitItems } from '../../policy/index.ts';
+import { FIELD_METHODS, type Rule, selectsName, sharesTcpPort, splitItems } from '../../policy/index.ts';
 import { sandboxRules } from './rules.ts';
 
 type Sources = Parameters<typeof sandboxRules>[0];
 type PortRule = NonNullable<NonNullable<Rule['egress']>[number]['toPorts']>[number];
 
-/** What one entry allows at one name. Without `ports` it allows all ports, and without `path` every POST. */
+/** What one entry allows at one name. Without `ports` it allows all ports, and without `path` all paths. */
 interface Grant {
   item: string;
   name: string;
   ports: PortRule['ports'] | undefined;
+  method: string;
   path: string | undefined;
   /** The allowed operations; undefined if any body is allowed. */
   operations: string[] | undefined;
@@ -31,17 +32,16 @@ function grantsOf(parts: Sources, item: string): Grant[] {
     .flatMap(({ toFQDNs = [], toPorts }) =>
       toFQDNs
         .flatMap(({ matchName, matchPattern }) => matchName ?? matchPattern ?? [])
-        .flatMap((name) => (toPorts ?? [undefined]).flatMap((port) => postsOf(item, name, port))),
+        .flatMap((name) => (toPorts ?? [undefined]).flatMap((port) => writesOf(item, name, port))),
     );
 }
 
-function postsOf(item: string, name: string, port: PortRule | undefined): Grant[] {
-  return (port?.rules?.http ?? [{}])
-    .filter(({ method = 'POST' }) => method.split('|').includes('POST'))
-    .map(({ path, body }) => {
-      const operations = typeof body === 'object' ? body.operations : undefined;
-      return { item, name, ports: port?.ports, path, operations };
-    });
+function writesOf(item: string, name: string, port: PortRule | undefined): Grant[] {
+  return (port?.rules?.http ?? [{}]).flatMap(({ method: listed, path, body }) => {
+    const operations = typeof body === 'object' ? body.operations : undefined;
+    const methods = FIELD_METHODS.filter((each) => listed?.split('|').includes(each) ?? true);
+    return methods.map((method) => ({ item, name, ports: port?.ports, method, path, operations }));
+  });
 }
 
 /**
@@ -49,9 +49,14 @@ function postsOf(item: string, name: string, port: PortRule | undefined): Grant[
  * or a prefix followed by `.*`.
  */
 function coversPath(wide: string | undefined, narrow: string): boolean {
-  return (
-    wide === undefined || wide === narrow || (/\.[*+]$/.test(wide) && narrow.startsWith(wide.slice(0, -2)))
-  );
+  if (wide === undefined) return true;
+  const [outer, inner] = narrow.includes('(?i:') ? [withoutCase(wide), withoutCase(narrow)] : [wide, narrow];
+  return outer === inner || (/\.[*+]$/.test(outer) && inner.startsWith(outer.slice(0, -2)));
+}
+
+/** Returns a pattern in lower case, without the groups in which presets ignore the case of a repository's name. */
+function withoutCase(path: string): string {
+  return path.replaceAll(/\(\?i:([^()]*)\)/g, '$1').toLowerCase();
 }
 
 /** Whether `wide` is of another entry, and allows any body at the name, port and path of `narrow`. */
@@ -59,6 +64,7 @@ function lifts(wide: Grant, narrow: Grant): boolean {
   return (
     wide.item !== narrow.item &&
     wide.operations === undefined &&
+    wide.method === narrow.method &&
     selectsName(wide.name, narrow.name) &&
     (wide.ports === undefined || sharesTcpPort(wide.ports, narrow.ports ?? [])) &&
     coversPath(wide.path, narrow.path ?? '')

@@ -11,7 +11,7 @@
 import { type LabelKey, UserError } from '../../base/core/index.ts';
 import { HTTP, HTTPS, sharesTcpPort, withoutPort } from '../parse/ports.ts';
 import { hasRequest } from '../requests/denials.ts';
-import { HOUSEKEEPING, type Operations } from '../requests/operations.ts';
+import { HOUSEKEEPING, type Operations, withoutValue } from '../requests/operations.ts';
 import { parsePattern } from '../requests/pattern.ts';
 import { PUBLIC_NAMES, selectorName, selectsName } from '../resolve/dns-name.ts';
 import type { DeniedName, LabelSelector, NameSelector, PortRule, PortSpec, Rule } from '../rule.ts';
@@ -186,11 +186,16 @@ function requestDenial(text: string, name: NameSelector, { ports, rules }: PortR
     const site = { ...server, ...(method && { method }), ...(path && { path }) };
     return { egressDeny, denies: { site, ports, isWhole: false } };
   }
+  if (method !== 'POST')
+    throw invalidItem(
+      'a field can be denied only with POST',
+      'list the allowed fields instead, or deny the whole request',
+    );
   // A server may accept operations without POST, and without TLS.
   const site = {
     ...server,
     ...(path && { path: body.kind === 'git' ? pushPaths(path) : path }),
-    body: withTools(body),
+    body: withUnknownValues(withTools(body)),
   };
   return {
     egressDeny,
@@ -229,6 +234,11 @@ function pushPaths(path: string): string {
 function withTools(body: Operations): Operations {
   const hasMethod = body.operations.some((each) => /^call tools\/(call|\*)$/i.test(each));
   return hasMethod ? { ...body, operations: [...body.operations, 'tool *'] } : body;
+}
+
+/** Adds to a denied value the operation without one, which the checker reports for a value that it does not understand. */
+function withUnknownValues({ kind, operations }: Operations): Operations {
+  return { kind, operations: [...new Set([...operations, ...operations.map(withoutValue)])] };
 }
 
 /** Returns a warning for each denied method of MCP that is no operation, because every session needs it. */

@@ -11,7 +11,14 @@ import { LABEL_METHODS } from '../advice/allowance.ts';
 import { quote } from '../parse/field.ts';
 import { isTooLarge } from '../parse/http-rule.ts';
 import { ROLES, TOPIC, TOPIC_HINT } from '../parse/kafka-rule.ts';
-import { operationPattern, type Operations, VERBS } from '../requests/operations.ts';
+import {
+  FIELD_METHODS,
+  hasValue,
+  operationPattern,
+  type Operations,
+  VERBS,
+  withAllValues,
+} from '../requests/operations.ts';
 import type { HttpRule, KafkaRule, PortRule } from '../rule.ts';
 import { invalidItem } from './invalid-item.ts';
 
@@ -65,7 +72,7 @@ function parseKafkaRules(role: (typeof ROLES)[number], [topics, next]: string[])
 }
 
 /**
- * Parses `[METHOD] [PATH] [OPERATIONS]`. Operations imply POST. An MCP entry without a method also allows GET and DELETE
+ * Parses `[METHOD] [PATH] [OPERATIONS]`. Operations imply POST, but fields may have PUT and PATCH. An MCP entry without a method also allows GET and DELETE
  * without a body, for the event stream and for ending the session.
  */
 function parseHttpRules(words: string[]): HttpRule[] {
@@ -73,11 +80,17 @@ function parseHttpRules(words: string[]): HttpRule[] {
   const at = words.findIndex((word, place) => place > 0 && VERBS.has(word));
   if (at < 0) return [parseMethodAndPath(words)];
   const rule = parseMethodAndPath(words.slice(0, at));
-  if ((rule.method ?? 'POST') !== 'POST' || rule.path === undefined)
-    throw invalidItem(`"${words[at]}" needs POST and a path`, `write it as in ${example(words[at])}`);
-  const body = parseOperations(words.slice(at));
+  const { method = 'POST' } = rule;
+  const methods = words[at] === 'field' ? FIELD_METHODS : ['POST'];
+  if (!method.split('|').every((each) => methods.includes(each)) || rule.path === undefined)
+    throw invalidItem(
+      `"${words[at]}" needs ${methods.join(' or ')} and a path`,
+      `write it as in ${example(words[at])}`,
+    );
+  const { kind, operations } = parseOperations(words.slice(at));
+  const body = { kind, operations: withAllValues(operations) };
   const session: HttpRule = { ...rule, method: 'GET|DELETE', body: 'none' };
-  return [{ ...rule, method: 'POST', body }, ...(body.kind === 'mcp' && !rule.method ? [session] : [])];
+  return [{ ...rule, method, body }, ...(body.kind === 'mcp' && !rule.method ? [session] : [])];
 }
 
 function example(verb = ''): string {
@@ -121,6 +134,16 @@ function parseNames(verb: string, text = ''): string[] {
     throw invalidItem(
       `${quote(text)} is not a list of names`,
       'write * for any text, | between names, and %HH for another sign',
+    );
+  // Only some fields and mutations have a value. For the others, a denial would silently have no effect.
+  const wrong = names.find(
+    (name) =>
+      ['field', 'mutation'].includes(verb) && hasValue(name) && !hasValue(operationPattern(verb, name)),
+  );
+  if (wrong !== undefined)
+    throw invalidItem(
+      `weir cannot check the value in ${quote(wrong)}`,
+      'write the name alone, or %3D for an equals sign in it',
     );
   if (text.length > MAX_NAMES_LENGTH)
     throw invalidItem('the list of names is too long', 'write several items');

@@ -40,6 +40,9 @@ test('operations imply POST, and for MCP also the requests of a session without 
 test('a wrong list of operations is refused with the right form', () => {
   assertRefusals(parseRequest, {
     'PUT /a push main': '"push" needs POST and a path',
+    'PUT|DELETE /a field a': '"field" needs POST or PUT or PATCH and a path',
+    '/a mutation addComment=plain': 'cannot check the value in "addComment=plain"',
+    '/a field title=a': 'cannot check the value',
     'POST tool a': '"tool" needs POST and a path',
     '/a push': '"push" lacks a name',
     '/a tool a||b': '"tool" lacks a name',
@@ -67,6 +70,21 @@ test('an allow needs every operation of a body, and a denial any one in any case
     assert.deepEqual(verdicts(text), [false, false], text);
   for (const body of [{ problem: '' }, { kind: 'mcp' as const, operations: [] }])
     assert.deepEqual([allowsBody(rule, body), mayHaveOperation(rule, body)], [false, true]);
+});
+
+test('a name stands for all its values, and a wildcard in a name matches no value', () => {
+  const allows = (rule: string, body: string): boolean =>
+    allowsBody(parseRequest(`/a ${rule}`).http![0]!.body as Operations, of(body));
+  for (const rule of ['field body', 'field *', 'field *dy', 'field body=/Close', 'field body=/*'])
+    assert.ok(allows(rule, 'field body=/close'), rule);
+  for (const rule of ['field body=plain', 'field *close', 'field *e*', 'field note=/close'])
+    assert.ok(!allows(rule, 'field body=/close'), rule);
+  assert.ok(!allows('field body=*', 'field body'));
+  assert.ok(allows('mutation updatePullRequest', 'mutation updatePullRequest=CLOSED'));
+  assert.equal(
+    operationWords((parseRequest('/a field body').http![0]!.body as Operations).operations),
+    'field body',
+  );
 });
 
 test('the words for any operations allow these, and no others', () => {

@@ -8,6 +8,8 @@
  *
  *     github.com:443 POST /acme/app\.git/git-receive-pack push agent/* delete agent/tmp
  *
+ * A few fields and mutations also have a value, as in `field event=COMMENT` (`VALUED`).
+ *
  * A name has each byte outside of `\w./:@+-` as `%HH`, so it is safe in a rule, a pattern and a shell. This file
  * imports nothing, because the checker and `weir run` load it.
  */
@@ -48,6 +50,35 @@ export const STREAM_TYPES = ['application/grpc', 'application/connect+'];
 export const HOUSEKEEPING =
   /^(initialize|ping|server\/discover|subscriptions\/listen|logging\/setLevel|notifications\/[\w/]+|(tools|prompts|resources|resources\/templates)\/list)$/;
 
+/** The fields in whose text GitLab runs quick actions, such as a line `/approve`. */
+export const TEXT_FIELDS: readonly string[] = ['body', 'description', 'note'];
+
+/** The value of a text without quick actions, and of a mutation that sets no state. */
+export const PLAIN = 'plain';
+
+function mutations(names: string, decisive: string[]): [string, string[]][] {
+  return names.split(' ').map((name) => [`mutation ${name}`, decisive]);
+}
+
+/**
+ * The operations of GitHub and GitLab that can approve, merge or close, depending on a value in the body. Each mutation
+ * has the names of the arguments that decide it.
+ */
+export const VALUED: ReadonlyMap<string, readonly string[]> = new Map([
+  ...[...TEXT_FIELDS, 'event', 'state', 'state_event'].map((key): [string, string[]] => [`field ${key}`, []]),
+  ...mutations('addPullRequestReview submitPullRequestReview', ['event']),
+  ...mutations('updatePullRequest', ['state', 'baseRefName']),
+  ...mutations('createNote createDiffNote createLatestDiffNote createImageDiffNote', ['body']),
+  ...mutations('createDiscussion updateNote updateImageDiffNote', ['body']),
+  ...mutations('createIssue createEpic mergeRequestCreate workItemCreate', ['description']),
+  ...mutations('updateIssue updateEpic mergeRequestUpdate workItemUpdate', [
+    ...['state', 'stateInput', 'stateEvent', 'description'],
+  ]),
+]);
+
+/** The methods with which a REST API takes fields. All other operations need POST. */
+export const FIELD_METHODS: readonly string[] = ['POST', 'PUT', 'PATCH'];
+
 const BRANCHES = 'refs/heads/';
 
 function hasRefs(verb: string): boolean {
@@ -66,16 +97,39 @@ export function operation(verb: string, name: string): string {
 
 /** Returns the pattern for a name as a user writes it. `*` and escapes stay, and a ref without `refs/` is a branch. */
 export function operationPattern(verb: string, name: string): string {
+  const [, start = '', value] = /^(\w+)=([\w/*]+)$/.exec(name) ?? [];
+  // The checker writes the names of quick actions in lower case.
+  if (value !== undefined && VALUED.has(`${verb} ${start}`))
+    return `${verb} ${start}=${value.startsWith('/') ? value.toLowerCase() : value}`;
   const escaped = name.replaceAll(/%[\da-f]{2}|[^\w./:@+*-]/giu, (part) =>
     part.length === 3 ? part.toUpperCase() : escapeBytes(part),
   );
   return `${verb} ${hasRefs(verb) && !name.startsWith('refs/') ? BRANCHES : ''}${escaped}`;
 }
 
+export function hasValue(text: string): boolean {
+  return text.includes('=');
+}
+
+export function withoutValue(text: string): string {
+  return text.replace(/=.*/, '');
+}
+
+/** Returns the patterns of a rule, with those by which a name without a value stands for all its values. */
+export function withAllValues(patterns: readonly string[]): string[] {
+  const isValued = (pattern: string): boolean =>
+    [...VALUED.keys()].some((each) => fits(pattern.toLowerCase(), each.toLowerCase()));
+  return [...patterns, ...patterns.filter(isValued).map((pattern) => `${pattern}=*`)];
+}
+
 /** Formats operations as they are written at the end of an entry of `weir.egress`, as in `push a|b delete c`. */
 export function operationWords(operations: readonly string[]): string {
   const names = new Map<string, string[]>();
-  for (const [verb = '', name = ''] of operations.map((each) => each.split(' '))) {
+  // The patterns of `withAllValues` go without saying.
+  const written = operations.filter(
+    (each) => !each.endsWith('=*') || !operations.includes(withoutValue(each)),
+  );
+  for (const [verb = '', name = ''] of written.map((each) => each.split(' '))) {
     const isBranch = hasRefs(verb) && name.startsWith(BRANCHES) && !name.startsWith(`${BRANCHES}refs/`);
     names.set(verb, [...(names.get(verb) ?? []), isBranch ? name.slice(BRANCHES.length) : name]);
   }
@@ -91,8 +145,12 @@ export function allowingWords({ kind, operations }: Operations): string | undefi
   return kind === 'mcp' ? 'call initialize' : undefined;
 }
 
-/** Whether a name matches a pattern. It takes the earliest match of each part, so it never backtracks. */
+/**
+ * Whether a name matches a pattern. It takes the earliest match of each part, so it never backtracks. A `*` in a name does
+ * not reach into a value.
+ */
 function fits(pattern: string, name: string): boolean {
+  if (hasValue(pattern) !== hasValue(name)) return false;
   const [first = '', ...parts] = pattern.split('*');
   const last = parts.pop();
   if (last === undefined) return name === first;

@@ -1,6 +1,7 @@
 /** A container with labels and imported rules, and what happens to its connections to the outside. */
 import { isIP } from 'node:net';
 import { DeclaredRules, type DeclaredSources } from '../declared/declared-rules.ts';
+import { parseOperations } from '../declared/request-text.ts';
 import { parsePolicy } from '../parse/parse.ts';
 import type { RequestFilter } from '../requests/filter.ts';
 import { decideRequest } from '../requests/match.ts';
@@ -68,13 +69,14 @@ export class Container {
     return filter?.kind === 'tls' ? treatName(filter, serverName).action : (filter?.kind ?? 'direct');
   }
 
-  /** Whether a request such as `GET /a` passes. */
+  /** Whether a request such as `GET /a` passes. Operations can follow, as in `POST /a field body`. */
   sends(target: string, request: string, host = target.split(':')[0]!): boolean {
-    const [[method = '', path = ''], filter] = [request.split(' '), this.filter(target)];
+    const [[method = '', path = '', ...words], filter] = [request.split(' '), this.filter(target)];
+    const body = words.length === 0 ? {} : { body: parseOperations(words) };
     return (
       this.reached(target) !== '' &&
       (filter === undefined ||
-        decideRequest(filter, { kind: 'http', method, path, host, headers: [] }).isAllowed)
+        decideRequest(filter, { kind: 'http', method, path, host, headers: [], ...body }).isAllowed)
     );
   }
 

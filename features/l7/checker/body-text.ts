@@ -11,12 +11,13 @@
  *     " !the body is a signed push"
  */
 // past the index: the checker's process loads as little as it can
-import type { Body, BodyKind } from '../../../policy/requests/operations.ts';
+import { type Body, type BodyKind, hasValue } from '../../../policy/requests/operations.ts';
 
 export const PROBLEM = '!';
 
+/** Returns an operation or a pattern as one word. One with a value starts differently, so that only such a pattern matches it. */
 export function operationToken(operation: string): string {
-  return operation.replace(' ', ':');
+  return operation.replace(' ', hasValue(operation) ? '=' : ':');
 }
 
 export function bodyText(body: Body): string {
@@ -27,5 +28,5 @@ export function bodyText(body: Body): string {
 export function parseBodyText(text: string): Body {
   if (text.startsWith(` ${PROBLEM}`)) return { problem: text.slice(2) };
   const [kind, ...tokens] = text.trim().split(' ');
-  return { kind: kind as BodyKind, operations: tokens.map((token) => token.replace(':', ' ')) };
+  return { kind: kind as BodyKind, operations: tokens.map((token) => token.replace(/[:=]/, ' ')) };
 }

@@ -12,15 +12,25 @@ import type { DocumentNode, FragmentDefinitionNode, SelectionSetNode } from 'gra
 import { OperationTypeNode } from 'graphql/language/ast.js';
 import { Kind } from 'graphql/language/kinds.js';
 import { parse } from 'graphql/language/parser.js';
-// past the index: the checker's process loads as little as it can
-import { operation } from '../../../policy/requests/operations.ts';
-import { type JsonObject, requireKeys } from './json.ts';
+import { argumentFinder } from './graphql-arguments.ts';
+import { isJsonObject, type JsonObject, requireKeys } from './json.ts';
 import { Unreadable } from './unreadable.ts';
+import { mutationOperations } from './values.ts';
 
-/** The only keys that a request may have. Others, such as `extensions` and `id`, could name a stored operation. */
-const KEYS = ['query', 'variables', 'operationName'];
+/** The only keys that a request may have. Others, such as `id`, could name a stored operation. */
+const KEYS = ['query', 'variables', 'operationName', 'extensions'];
 /** Parsers disagree on whether these end a comment or a string, and so on what is code. */
 const DISPUTED = /\r(?!\n)|[\u0085\u2028\u2029]|\\"""|[^\t\n\r -\uffff]/;
+
+/**
+ * Throws Unreadable unless the extensions are empty, or only name the client's library, as those of Apollo Client do. Any
+ * other extension could select a stored operation, which the server would run instead of the document.
+ */
+function requireNoExtension(extensions: unknown): void {
+  const given = extensions ?? {};
+  if (!isJsonObject(given) || Object.keys(given).some((key) => key !== 'clientLibrary'))
+    throw new Unreadable('has another GraphQL extension than clientLibrary');
+}
 
 function parseDocument(query: unknown): DocumentNode {
   if (typeof query !== 'string') throw new Unreadable('has no GraphQL document in "query"');
@@ -52,10 +62,12 @@ function rootFields(roots: SelectionSetNode[], fragments: Map<string, FragmentDe
 /** Returns the operations of a request. Throws Unreadable. */
 export function readGraphql(request: JsonObject): string[] {
   requireKeys(request, KEYS);
+  requireNoExtension(request['extensions']);
+  const document = parseDocument(request['query']);
   const fragments = new Map<string, FragmentDefinitionNode>();
   const mutations: SelectionSetNode[] = [];
   let hasQuery = false;
-  for (const each of parseDocument(request['query']).definitions) {
+  for (const each of document.definitions) {
     if (each.kind === Kind.FRAGMENT_DEFINITION && !fragments.has(each.name.value))
       fragments.set(each.name.value, each);
     else if (each.kind !== Kind.OPERATION_DEFINITION || each.operation === OperationTypeNode.SUBSCRIPTION)
@@ -63,7 +75,8 @@ export function readGraphql(request: JsonObject): string[] {
     else if (each.operation === OperationTypeNode.MUTATION) mutations.push(each.selectionSet);
     else hasQuery = true;
   }
-  const fields = rootFields(mutations, fragments);
+  const fields = [...new Set(rootFields(mutations, fragments))];
   if (!hasQuery && fields.length === 0) throw new Unreadable('has no GraphQL operation');
-  return [...(hasQuery ? ['query'] : []), ...fields.map((name) => operation('mutation', name))];
+  const find = argumentFinder(document, request['variables']);
+  return [...(hasQuery ? ['query'] : []), ...fields.flatMap((name) => mutationOperations(name, find))];
 }

@@ -111,7 +111,10 @@ test('a mutation counts by its fields, also behind aliases, fragments and anothe
 
 test('a GraphQL request that a server could read in another way is unreadable', () => {
   assertProblems([
-    [{ query: '{ a }', extensions: {} }, 'other keys'],
+    [{ query: '{ a }', id: '1' }, 'other keys'],
+    ...[{ persistedQuery: {} }, { clientLibrary: {}, ClientLibrary: {} }, '{}', []].map(
+      (extensions): [object, string] => [{ query: '{ a }', extensions }, 'extension'],
+    ),
     [{ query: '{ a }', Query: 'mutation { a }' }, 'other keys'],
     [String.raw`{"query":"{ a }","\u0071uery":"mutation { a }"}`, 'key twice'],
     [[{ query: '{ a }' }], 'neither'],
@@ -130,6 +133,77 @@ test('a GraphQL request that a server could read in another way is unreadable', 
     ['\ufeff{"query":"{ a }"}', 'not JSON'],
     [Buffer.from('{"query":"{ a } #\xff"}', 'latin1'), 'not JSON'],
   ]);
+});
+
+test('a query passes with the extensions of Apollo Client, and with empty ones', () => {
+  for (const extensions of [null, {}, { clientLibrary: { name: '@apollo/client', version: '4.1.6' } }])
+    assert.equal(read({ query: '{ a }', operationName: null, variables: {}, extensions }), 'graphql: query');
+});
+
+test('a review has its event, wherever the request has put it', () => {
+  const review = (input: string, variables?: unknown, defaults = ''): string =>
+    read({ query: `mutation A${defaults} { addPullRequestReview(input: ${input}) { a } }`, variables })
+      .replace('graphql: ', '')
+      .replaceAll('mutation addPullRequestReview', '');
+  assert.equal(review('$in', { in: { event: 'COMMENT', body: 'APPROVE' } }), '=COMMENT');
+  assert.equal(review('{ body: "a", event: null }'), '=plain');
+  for (const found of [
+    review('{ event: APPROVE }'),
+    review('$in', { in: { event: 'APPROVE' } }),
+    review('$in', { in: [{ Event: 'APPROVE' }] }),
+    review('{ event: $e }', { e: 'APPROVE' }),
+    review('{ event: $e }', {}, '($e: E = APPROVE)'),
+    review('$in', null, '($in: I = { event: APPROVE })'),
+  ])
+    assert.equal(found, '=APPROVE');
+  assert.equal(review('{ event: COMMENT, event: APPROVE }'), '=COMMENT, =APPROVE');
+  for (const found of [
+    review('$in', '{"in": {"event": "APPROVE"}}'),
+    review('{ event: [APPROVE] }'),
+    review('{ event: $e }', { e: 1 }),
+    review('{ event: OTHER }'),
+  ])
+    assert.equal(found, '');
+});
+
+test('other mutations have the state, the base and the quick actions that they set', () => {
+  const cases = {
+    'updatePullRequest(input: { body: "/tmp is full", baseRefName: null })': 'updatePullRequest=plain',
+    'updatePullRequest(input: { state: CLOSED })': 'updatePullRequest=CLOSED',
+    'updatePullRequest(input: { baseRefName: "a" })': 'updatePullRequest=base',
+    'createNote(input: { body: """\n  a\n  /merge""" })': 'createNote=/merge',
+    [String.raw`createNote(input: { body: "\\u002fmerge" })`]: 'createNote',
+    'workItemUpdate(input: { descriptionWidget: { description: "/close" } })': 'workItemUpdate=/close',
+  };
+  for (const [field, name] of Object.entries(cases))
+    assert.equal(read({ query: `mutation { ${field} { a } }` }), `graphql: mutation ${name}`);
+});
+
+test('a text has each quick action that GitLab could find in it', () => {
+  const cases: [texts: unknown[], operations: string][] = [
+    [['done', 'see /approve', '/usr/bin/a', '`/approve`', '/* a */', '', null], 'body=plain'],
+    [
+      ['/approve', 'a\r\n/APPROVE \r\nb', '/app\rrove', ' \ufeff/appro\0ve', '```\n/approve\n```'],
+      'body=/approve',
+    ],
+    [['/label ~a\n/ship'], 'body=/label, field body=/ship'],
+    [['/cloſe', '/label a\n/cloſe', ['/close'], 1], 'body'],
+  ];
+  for (const [texts, operations] of cases)
+    for (const body of texts)
+      assert.equal(read({ body }, { purpose: 'fields' }), `json: field ${operations}`, JSON.stringify(body));
+});
+
+test('an object that could approve or close is reported without a rule on fields, and with no other values', () => {
+  for (const purpose of ['record', 'learn'] as const) {
+    assert.equal(
+      read({ event: 'APPROVE', state: 'secret', 'a=b': 1 }, { purpose }),
+      'json: field event=APPROVE, field state, field a%3Db',
+    );
+    assertProblems([[{ event: 'click', a: 1 }, 'neither']], { purpose });
+  }
+  for (const purpose of ['body', 'search'] as const)
+    assertProblems([[{ body: 'a' }, 'neither']], { purpose });
 });
 
 test("JSON passes with curl's default type, unless a server could find a field of a form in it", () => {

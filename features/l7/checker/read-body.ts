@@ -7,12 +7,13 @@
  * server could interpret differently counts as unreadable, and so is denied.
  */
 // past the index: the checker's process loads as little as it can
-import { type Body, operation, type Operations } from '../../../policy/requests/operations.ts';
+import { type Body, hasValue, type Operations } from '../../../policy/requests/operations.ts';
 import { readPush } from './git-push.ts';
 import { readGraphql } from './graphql.ts';
-import { isJsonObject, readJson } from './json.ts';
+import { isJsonObject, type JsonObject, readJson } from './json.ts';
 import { readMcp } from './mcp.ts';
 import { Unreadable } from './unreadable.ts';
+import { fieldOperations } from './values.ts';
 
 /**
  * Why HAProxy needs the body:
@@ -62,18 +63,27 @@ function hasFormFields(body: Buffer): boolean {
   return /[&;]/.test(body.toString('latin1', 0, Math.max(0, body.lastIndexOf('='))));
 }
 
-/** Returns the keys of a JSON object if a rule asks for these. Otherwise it tells GraphQL from MCP by the keys. */
+function readFields(value: JsonObject): Operations {
+  const operations = Object.entries(value).flatMap(([key, each]) => fieldOperations(key, each));
+  return { kind: 'json', operations };
+}
+
+/**
+ * Returns the keys of a JSON object if a rule asks for these. Otherwise it tells GraphQL from MCP by the keys. An object
+ * that could approve, merge or close is also reported unasked, so that the advice for it can name its fields.
+ */
 function readJsonBody({ purpose, type, body, isWhole }: Question): Operations {
   if (!JSON_TYPE.test(type) && (!DEFAULT_TYPE.test(type) || hasFormFields(body)))
     throw new Unreadable('needs the header Content-Type: application/json');
   if (!isWhole) throw new Unreadable('is larger than 60 KiB');
   const value = readJson(body);
   const isObject = isJsonObject(value);
-  if (isObject && purpose === 'fields')
-    return { kind: 'json', operations: Object.keys(value).map((key) => operation('field', key || ' ')) };
+  if (isObject && purpose === 'fields') return readFields(value);
   if (isObject && 'query' in value) return { kind: 'graphql', operations: readGraphql(value) };
   const [first] = [value].flat();
   if (isJsonObject(first) && 'jsonrpc' in first) return { kind: 'mcp', operations: readMcp(value) };
+  const fields = isObject && (purpose === 'record' || purpose === 'learn') ? readFields(value) : undefined;
+  if (fields?.operations.some(hasValue)) return fields;
   throw new Unreadable('is neither one GraphQL document nor a message of MCP');
 }
 

@@ -1,0 +1,13 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { labelRules } from './host.test-support.ts';
+import { liftedOperationWarnings } from './lifted-operations.ts';
+
+test('an entry lifts the fields of another only with its method, also where that ignores case', () => {
+  const parts = labelRules() as unknown as Parameters<typeof liftedOperationWarnings>[0];
+  const narrow = 'git.example:443 PUT /(?i:Acme/app)/pulls field title';
+  const counts = ['PUT', 'PUT /acme/.*', 'PUT /acme/app/pulls', 'POST', 'PUT /other/.*'].map(
+    (request) => liftedOperationWarnings(parts, `${narrow}, git.example:443 ${request}`).length,
+  );
+  assert.deepEqual(counts, [1, 1, 1, 0, 0]);
+});
