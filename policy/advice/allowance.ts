@@ -21,15 +21,9 @@ import type { api } from '../../base/core/index.ts';
 import { allowingWords } from '../requests/operations.ts';
 import { hostPattern } from '../resolve/dns-name.ts';
 import type { Direction } from '../resolve/entry.ts';
-import {
-  HIDDEN,
-  HTTP,
-  HTTPS,
-  openedByPort,
-  openedContainers,
-  openedEntity,
-  openedRequests,
-} from './also-opens.ts';
+import { HTTP, HTTPS, openedByPort, openedContainers, openedEntity, openedRequests } from './also-opens.ts';
+import { advisedOperations, isForgeSsh } from './forges.ts';
+import { HIDDEN, requestPattern } from './path-pattern.ts';
 import {
   crossesNetworks,
   hasPodLabels,
@@ -40,6 +34,7 @@ import {
   refusedLookup,
   serviceSelector,
 } from './peers.ts';
+import { ignoresImports } from './rule-home.ts';
 
 /** What allows a flow. At least one of `item` and `reason` is set. */
 export interface Allowance {
@@ -77,6 +72,16 @@ export const MAX_DNS_NAMES = 10;
 const OPENED_FOR_HIDDEN =
   'this port to all clients outside, because this one is hidden by Docker. For a narrower rule, publish the port on 127.0.0.1 and allow host, or run weir adopt';
 
+/** The reason for a sandbox's SSH connection to GitHub or GitLab. Clients such as Claude Code try it, and then use HTTPS. */
+export const NO_SSH =
+  'no rule can limit a push over SSH, so git has to use HTTPS, as it does with a --secret for this server';
+
+const DOCKER_HOST = 'host.docker.internal';
+const NO_DOCKER_HOST = {
+  run: 'the lookup shows no port; for a server on the host, start the sandbox with --allow localhost:PORT',
+  other: `the container needs --add-host ${DOCKER_HOST}:host-gateway and the entry host:PORT, or weir run --allow localhost:PORT`,
+};
+
 const DNS_NAME = /^(?=.{1,253}$)([a-z\d_][-a-z\d_]{0,62}\.)+[a-z][-a-z\d]{0,62}$/;
 const PATH = /^\/[!-~]{0,199}$/;
 /** Matches a path with a dot segment or a broken escape. No rule's pattern matches such a path. */
@@ -106,6 +111,9 @@ export function findAllowance(flow: api.Flow, direction: Direction, select = ser
     direction === 'egress' ? serverPart(flow, select) : addressedPart(flow, flow.source, 'from', select);
   const { name, others = [] } = peer;
   const attempt = intendedFlow(flow);
+  const isSandbox = flow.verdict !== 'allowed' && ignoresImports(flow.source.labels);
+  if (isSandbox && name !== undefined && isForgeSsh(name, attempt.destination.port))
+    return { reason: NO_SSH, ruleItems: [], alsoOpens: [] };
   const port = portPart(attempt, name);
   const ruleItems: object[] = peer.fields && port.fields ? [{ ...peer.fields, ...port.fields }] : [];
   if (ruleItems.length > 0 && name !== undefined)
@@ -158,6 +166,8 @@ function serverPart(flow: api.Flow, select: typeof serviceSelector): Part {
   if (refused !== undefined) {
     if (/\.(in-addr|ip6)\.arpa$/.test(refused))
       return { reason: 'a reverse lookup, which few programs need' };
+    if (refused === DOCKER_HOST)
+      return { reason: NO_DOCKER_HOST[ignoresImports(flow.source.labels) ? 'run' : 'other'] };
     return dnsNamePart(refused, 'not the name of a site, or of a container on its network');
   }
   // Rules on DNS names apply only to external addresses.
@@ -298,12 +308,12 @@ function requestPart(flow: api.Flow, site: string | undefined): Part {
  * without them would allow every push, mutation or tool.
  */
 function httpPart(request: api.FlowHttp, host: string | undefined): Part {
-  const { bodyKind: kind, operations = [], bodyProblem } = request;
+  const { bodyKind: kind, bodyProblem } = request;
   const line = requestLinePart(request, host);
   if (bodyProblem !== undefined)
     return { reason: `${bodyProblem}; only an entry without operations would allow it` };
   if (kind === undefined || line.text === undefined) return line;
-  const words = allowingWords({ kind, operations });
+  const words = allowingWords({ kind, operations: advisedOperations(request) });
   // Without a method, an item for MCP also allows the stream and the end of the session.
   const start = kind === 'mcp' ? line.text.replace(' POST ', ' ') : line.text;
   if (words !== undefined) return { text: `${start} ${words.replaceAll(HIDDEN, '*')}` };
@@ -311,24 +321,18 @@ function httpPart(request: api.FlowHttp, host: string | undefined): Part {
   return { reason: `git names no branch before a large push: allow${line.text} push BRANCH for this site` };
 }
 
-function requestLinePart({ method, path: target }: api.FlowHttp, host: string | undefined): Part {
+function requestLinePart(request: api.FlowHttp, host: string | undefined): Part {
+  const { method, path: target } = request;
   if (method === 'CONNECT' || !LABEL_METHODS.includes(method))
     return { reason: 'a rule cannot name this method' };
   const bare = target.replace(/\?.*/s, '');
   if (!PATH.test(bare) || ODD_PATH.test(bare) || target.includes('#'))
     return { reason: 'the path is too long or unusual for an exact rule' };
-  const path = bare.split(HIDDEN).map(escapePath).join('[^/?]+');
+  const path = requestPattern(request).pattern;
   // A label allows any query, but a policy file allows only the queries that its pattern matches.
   const withQuery = bare === target ? path : String.raw`${path}(\?.*)?`;
   const rule = { method, path: withQuery, ...(host !== undefined && { host: hostPattern(host) }) };
   return { text: ` ${method} ${path}`, fields: { rules: { http: [rule] } } };
-}
-
-/** Escapes the characters that have a meaning in patterns, labels, Compose files or shells. */
-function escapePath(text: string): string {
-  return text.replace(/[^-\w/~%@:=&]/g, (sign) =>
-    '.+'.includes(sign) ? `\\${sign}` : `\\x${sign.charCodeAt(0).toString(16)}`,
-  );
 }
 
 function kafkaPart({ apiKey, topics }: api.FlowKafka): Part {

@@ -4,19 +4,20 @@
  */
 // past the index: see peers.ts
 import type { api } from '../../base/core/index.ts';
+import { openedAtForge, openedForge } from './forges.ts';
+import { HIDDEN, requestPattern } from './path-pattern.ts';
 
 export const HTTP = 80;
 export const HTTPS = 443;
 const DNS = 53;
-/** The placeholder for a credential in the path of a flow. */
-export const HIDDEN = '[secret]';
 
 /** Returns what the port of a flow opens. `name` is set if the server is written as a DNS name. */
-export function openedByPort(
-  { protocol, destination: { port }, request, source }: api.Flow,
-  name: string | undefined,
-): string[] {
-  if (name === undefined || request?.kind === 'http') return [];
+export function openedByPort(flow: api.Flow, name: string | undefined): string[] {
+  if (name === undefined || flow.request?.kind === 'http') return [];
+  return [...openedAddresses(flow, name), ...openedForge(name, flow)];
+}
+
+function openedAddresses({ protocol, destination: { port }, source }: api.Flow, name: string): string[] {
   if (protocol !== 'TCP' || (port !== HTTP && port !== HTTPS)) return openedSites(name);
   // Where the proxy inspects all HTTPS, it passes nothing else.
   if (port === HTTP || source.labels.includes('weir:inspect=all')) return [];
@@ -38,9 +39,12 @@ export function openedRequests({ request, destination }: api.Flow, isNamed: bool
   ];
 }
 
-function openedHttp({ path, bodyKind, operations = [] }: api.FlowHttp, isNamed: boolean): string[] {
+function openedHttp(request: api.FlowHttp, isNamed: boolean): string[] {
+  const { path, bodyKind, operations = [] } = request;
   const hasHidden = [path.replace(/\?.*/s, ''), ...operations].some((text) => text.includes(HIDDEN));
   return [
+    ...openedAtForge(request),
+    ...requestPattern(request).opens,
     // With other operations than those of MCP, the proxy refuses a query string.
     ...(bodyKind === undefined || bodyKind === 'mcp' ? ['any query string'] : []),
     ...(isNamed ? [] : ['any Host header']),

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
+import { type AddressInfo, createServer } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
 import { withCommands } from '../../../base/command/fake-agent.test-support.ts';
@@ -74,4 +76,37 @@ test('weir allow --ask offers each denial once, and adds only what the user acce
     agent.requests.flatMap(({ line, body }) => (line === 'POST /v1/allows/c0ffee' ? [body] : [])),
     [{ rules: ['a.test:443'] }, { rules: ['mail.test:587'] }],
   );
+});
+
+test('weir allow --ask names localhost for host.docker.internal, and for a server on the loopback device', async () => {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  const toHost = dropped(1, port, {
+    destination: { ip: '10.0.0.1', port, identity: 1, labels: ['reserved:host'] },
+  });
+  await using agent = await fakeAgent({
+    'GET /v1/allows/box': BOX,
+    'POST /v1/flows': (response: ServerResponse) =>
+      response.write(
+        [lookup('host.docker.internal'), toHost].map((flow) => `${JSON.stringify(flow)}\n`).join(''),
+      ),
+  });
+  const input = new PassThrough();
+  let out = '';
+  const io = {
+    env: { WEIR_SOCK: agent.socket },
+    openStdin: () => input,
+    out: (text: string) => void (out += text),
+  };
+  const running = runWeir(['allow', '--ask', 'box'], io);
+  try {
+    await eventually(() =>
+      assert.match(out, new RegExp(`--allow localhost:PORT\n.*--allow localhost:${port}\n`, 's')),
+    );
+  } finally {
+    input.end();
+    server.close();
+    await running;
+  }
 });

@@ -12,6 +12,7 @@ import { denialText, inert, shellWord } from './denial-text.ts';
 import { type Denial, describeDenial } from './denial.ts';
 import { FlowFollower } from './follow-flows.ts';
 import { Lookups } from './lookups.ts';
+import { localhostEntry } from './report.ts';
 
 /** The polling interval. It is also long enough for the other queries of the same lookup to arrive. */
 const POLL_MS = 100;
@@ -111,8 +112,11 @@ async function offer(
 ): Promise<void> {
   io.out(`${inert(container)}: denied ${denialText(denial)}\n`);
   if (denial.hint !== undefined) io.out(`  hint: ${inert(denial.hint)}\n`);
-  if (denial.kind === 'dns' && denial.name === 'host.docker.internal')
-    return io.out('  no allow helps: the container needs --add-host host.docker.internal:host-gateway\n');
+  const localhost = localhostEntry(denial);
+  if (localhost !== undefined)
+    return io.out(
+      `  no allow helps: the server listens only on localhost; use weir run --allow ${localhost}\n`,
+    );
   if (denial.allow === undefined) return io.out(`  no allow helps: ${inert(denial.reason ?? '')}\n`);
   for (const each of denial.alsoOpens ?? []) io.out(`  the rule also opens ${inert(each)}\n`);
   for (let rule; (rule = await ruleFor(answers, denial.allow)) !== undefined;) {

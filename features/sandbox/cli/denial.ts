@@ -24,6 +24,7 @@ import {
   findAllowance,
   isDnsName,
   lacksRule,
+  NO_SSH,
 } from '../../../policy/advice/allowance.ts';
 import { hostEntity, labelValues, nameSelector } from '../../../policy/advice/peers.ts';
 import { ruleHome } from '../../../policy/advice/rule-home.ts';
@@ -41,7 +42,7 @@ export interface Denial {
   path?: string;
   /** What the request's body does, as in `push main`. */
   operations?: string;
-  /** Set if `--deny` or a preset refuses it on purpose. */
+  /** Set if `--deny` or a preset refuses it on purpose, and for a sandbox's SSH to GitHub or GitLab. */
   isExpected?: true;
   /** The entry of `weir.egress` that would allow it. Absent if none would. */
   allow?: string;
@@ -124,6 +125,7 @@ function findRemedy(flow: api.Flow): Remedy {
   )
     return { reason: 'the option weir.egress of the network denies it' };
   const { item, alsoOpens, reason = '' } = findAllowance(flow, 'egress', nameSelector);
+  if (reason === NO_SSH) return { reason, isExpected: true };
   return item === undefined ? { reason } : { allow: item, ...(alsoOpens.length > 0 && { alsoOpens }) };
 }
 

@@ -105,3 +105,33 @@ test('a connection keeps its entry if the proxy has passed it as another protoco
   assert.match(before, /^api\.test:443/m);
   assert.equal(learner.text(empty), before);
 });
+
+test('learned rules hold for the next commit, and say which of them can close', () => {
+  const flows = [
+    ...['a', 'b'].map((digit) => post(`/repos/a/b/commits/${digit.repeat(40)}/pulls`, { method: 'GET' })),
+    post('/repos/a/b/pulls/7', { method: 'PATCH' }),
+    post('/api/v4/projects/1/issues/7/notes', { bodyKind: 'json', operations: ['field body=plain'] }),
+  ];
+  assert.deepEqual(learned(flows, ['api.test']), [
+    'api.test:443 GET /repos/a/b/commits/[0-9a-f]{40}/pulls',
+    '# The next entry also opens closing',
+    'api.test:443 PATCH /repos/a/b/pulls/7',
+    'api.test:443 POST /api/v4/projects/1/issues/[0-9]+/notes field body=plain',
+  ]);
+});
+
+test('many paths give no entry for a whole method at GitHub, or where that would lift operations', () => {
+  const posts = (start: string): api.Flow[] => Array.from({ length: 11 }, (_, at) => post(`${start}/x${at}`));
+  const query = post('/graphql', { bodyKind: 'graphql', operations: ['query'] });
+  for (const flows of [posts('/repos/a/b'), [query, ...posts('/a')], [...posts('/a'), query]])
+    assert.ok(!learned(flows).includes('api.test:443 POST'));
+  assert.ok(learned([query, ...posts('/a')]).includes('api.test:443 POST /a/x10'));
+});
+
+test('the fields of another API are learned only where they limit a secret', () => {
+  const flows = [post('/notes', { bodyKind: 'json', operations: ['field body=plain'] })];
+  assert.deepEqual(
+    [learned(flows), learned(flows, ['api.test'])],
+    [['api.test:443 POST /notes'], ['api.test:443 POST /notes field body']],
+  );
+});

@@ -10,12 +10,16 @@
  * - Writing is allowed only for the paths and "operations" that were used: an upload becomes `api.example.com:443 POST
  *   /upload`. An operation is what the body of a request does, such as a git push to a branch or a GraphQL mutation.
  * - A server to whose requests weir's proxy adds a secret, such as an API key, gets exact paths for all methods.
- * - An entry that would allow every push or mutation is written only as a comment.
+ * - In these paths, what changes with each run is a wildcard, such as a commit (policy/advice/path-pattern.ts).
+ * - An entry that would allow every push or mutation is written only as a comment. One that can approve, merge or close
+ *   gets a comment that says so.
  *
  * The "peer" of an entry is its first word, such as `pypi.org:443`.
  */
 import type { api } from '../../../base/core/index.ts';
 import { findAllowance } from '../../../policy/advice/allowance.ts';
+import { advisedOperations, openedAtForge, REPOSITORY_API } from '../../../policy/advice/forges.ts';
+import { requestPattern } from '../../../policy/advice/path-pattern.ts';
 import { nameSelector } from '../../../policy/advice/peers.ts';
 import { allowingWords, type Operations } from '../../../policy/requests/operations.ts';
 // past the index: loading it would delay each command
@@ -28,10 +32,10 @@ import type { Report } from './report.ts';
 /** With more paths than this for one server and method, the entry has only the method. */
 const MAX_PATHS = 10;
 /**
- * The limit of paths for a server that gets a secret. No entry there may allow more than was used, so further paths are
+ * The limit of paths for a server that gets a secret or has operations. No entry there may allow more than was used, so further paths are
  * left out.
  */
-const MAX_SECRET_PATHS = 50;
+const MAX_EXACT_PATHS = 50;
 /** The most operations that one entry lists. */
 const MAX_OPERATIONS = 25;
 const MAX_ENTRIES = 2_000;
@@ -55,8 +59,12 @@ export class Learner {
   readonly #bodies = new Map<string, Operations>();
   /** The entries that would be too general, with the reason why their operations are not known. */
   readonly #unread = new Map<string, string>();
-  /** The peers and methods with more than `MAX_SECRET_PATHS`, or with a path that no exact entry can have. */
+  /** The peers and methods with more than `MAX_EXACT_PATHS`, or with a path that no exact entry can have. */
   readonly #partial = new Set<string>();
+  /** What the entries for requests let GitHub or GitLab do besides, by the entry without operations. */
+  readonly #opened = new Map<string, Set<string>>();
+  /** The peers and methods with operations, or at the API of GitHub or GitLab. An entry for any path would allow too much. */
+  readonly #limited = new Set<string>();
   readonly #secretNames: readonly string[];
 
   /** `secretNames` are the patterns of the DNS names that get a secret. */
@@ -106,37 +114,45 @@ export class Learner {
    * Records an HTTP request: with its operations if the proxy has read its body, as a comment if it needs operations
    * but has none, and else by method and path.
    */
-  #addRequest(flow: api.Flow, { bodyKind, operations = [], bodyProblem, ...request }: api.FlowHttp): void {
-    const exact = entryFor({ ...flow, request });
-    if (exact !== undefined && bodyKind !== undefined)
-      return this.#addBody(exact, { kind: bodyKind, operations });
-    if (exact !== undefined && request.method === 'POST' && GENERAL_PATH.test(exact))
+  #addRequest(flow: api.Flow, whole: api.FlowHttp): void {
+    const { bodyKind, operations: _, bodyProblem, ...request } = whole;
+    const [peer] = entryFor({ ...flow, request: { ...request, path: '/' } })?.split(' ') ?? [];
+    if (peer === undefined) return;
+    const isForge = REPOSITORY_API.test(request.path);
+    // The fields of other APIs may differ in the next run. They are kept only where they limit a secret.
+    const kind = bodyKind === 'json' && !isForge && !this.#getsSecret(peer) ? undefined : bodyKind;
+    const read =
+      kind === undefined ? request : { ...request, bodyKind: kind, operations: advisedOperations(whole) };
+    const path = entryFor({ ...flow, request }) === undefined ? undefined : requestPattern(read).pattern;
+    const exact = `${peer} ${request.method} ${path}`;
+    if (isForge || kind !== undefined) this.#limited.add(`${peer} ${request.method}`);
+    if (path === undefined) return this.#addMethodAndPath(peer, request.method, path);
+    if (kind === undefined && request.method === 'POST' && GENERAL_PATH.test(exact))
       return void this.#unread.set(exact, bodyProblem ?? UNREAD);
-    this.#addMethodAndPath(flow, request, exact);
+    for (const text of openedAtForge(read))
+      this.#opened.set(exact, (this.#opened.get(exact) ?? new Set()).add(text));
+    if (kind === undefined) this.#addMethodAndPath(peer, request.method, path);
+    else this.#addBody(exact, { kind, operations: advisedOperations(whole) });
   }
 
   /**
    * Adds a request. Reading is allowed on the whole server, because its paths change with every version. Writing gets
    * exact paths.
    */
-  #addMethodAndPath(flow: api.Flow, request: api.FlowHttp, exact: string | undefined): void {
-    const [peer, method] = entryFor({ ...flow, request: { ...request, path: '/' } })?.split(' ') ?? [];
-    if (peer === undefined) return;
-    const [key, path] = [`${peer} ${method}`, exact?.split(' ')[2]];
-    if (this.#getsSecret(peer)) return this.#addExactly(key, path);
-    if (method === 'GET' || method === 'HEAD') return this.#addEntry(`${peer} GET|HEAD`);
-    const paths = this.#entries.has(key) ? this.#entries.get(key) : new Set<string>();
-    const isExact = path !== undefined && paths !== undefined && paths.add(path).size <= MAX_PATHS;
-    this.#entries.set(key, isExact ? paths : undefined);
+  #addMethodAndPath(peer: string, method: string, path: string | undefined): void {
+    const key = `${peer} ${method}`;
+    if ((method === 'GET' || method === 'HEAD') && !this.#getsSecret(peer))
+      return this.#addEntry(`${peer} GET|HEAD`);
+    const paths = this.#entries.get(key) ?? new Set<string>();
+    if (path === undefined || (paths.size >= MAX_EXACT_PATHS && !paths.has(path))) this.#partial.add(key);
+    else paths.add(path);
+    this.#entries.set(key, paths);
   }
 
-  /**
-   * Adds a path for a server that gets a secret. If it cannot be listed, the entry is marked as partial instead of widened.
-   */
-  #addExactly(key: string, path: string | undefined): void {
-    const paths = this.#entries.get(key) ?? new Set<string>();
-    if (path === undefined || (paths.size >= MAX_SECRET_PATHS && !paths.has(path))) this.#partial.add(key);
-    else this.#entries.set(key, paths.add(path));
+  /** Whether a peer with a method gets one entry for any path, because its paths are too many or cannot be listed. */
+  #isForAnyPath(key: string): boolean {
+    if (this.#getsSecret(key) || this.#limited.has(key)) return false;
+    return this.#partial.has(key) || (this.#entries.get(key)?.size ?? 0) > MAX_PATHS;
   }
 
   #addBody(entry: string, { kind, operations }: Operations): void {
@@ -156,14 +172,30 @@ export class Learner {
     });
   }
 
+  /** Returns the lines for an entry: the comments on what else it opens, and the entry. */
+  #entryLines(entry: string): string[] {
+    const opened = this.#opened.get(entry.split(' ', 3).join(' ')) ?? [];
+    return [...Array.from(opened, (text) => `# The next entry also opens ${text}`), entry];
+  }
+
+  /** Returns the comment for a peer and a method whose paths are not all listed. */
+  #partialLines(key: string): string[] {
+    if (this.#isForAnyPath(key)) return [];
+    const others = this.#getsSecret(key)
+      ? 'at a site that gets a secret'
+      : 'that can do more than the job did';
+    return [`# Some paths are missing. This would allow them, but also others ${others}:`, `# ${key}`];
+  }
+
   /** Returns the content of the rules file. */
   text({ denied, reason }: Report): string {
     const plain = [...this.#entries].flatMap(([key, paths]) =>
-      paths ? Array.from(paths, (path) => `${key} ${path}`) : key,
+      paths && !this.#isForAnyPath(key) ? Array.from(paths, (path) => `${key} ${path}`) : key,
     );
     // An entry without operations would allow any body, and so lift the limits of other entries for the same path.
-    const overridesOperations = (entry: string): boolean =>
-      [...this.#bodies.keys()].some((key) => key.endsWith(` ${entry}`));
+    // Fields are no such limit, because the checker also reports them where no rule asks for them.
+    const limited = [...this.#bodies.keys()].filter((key) => !key.startsWith('json '));
+    const overridesOperations = (entry: string): boolean => limited.some((key) => key.endsWith(` ${entry}`));
     const unread = new Map([
       ...plain.filter(overridesOperations).map((entry) => [entry, UNREAD] as const),
       ...this.#unread,
@@ -178,11 +210,10 @@ export class Learner {
     const lines = [
       '# What a run with weir run --learn has used. Read it before you pass it to --rules.',
       ...(reason === undefined ? [] : [`# Incomplete: ${inert(reason)}`]),
-      ...[...new Set([...ofRequests, ...ofConnections])].toSorted(),
-      ...[...this.#partial].flatMap((entry) => [
-        '# Some paths are missing. This would allow them, but also others at a site that gets a secret:',
-        `# ${entry}`,
-      ]),
+      ...[...new Set([...ofRequests, ...ofConnections])]
+        .toSorted()
+        .flatMap((entry) => this.#entryLines(entry)),
+      ...[...this.#partial].flatMap((key) => this.#partialLines(key)),
       ...[...unread].flatMap(([entry, problem]) => [
         `# This would allow every operation, and is left out: ${inert(problem)}`,
         `# ${entry}`,
@@ -190,6 +221,7 @@ export class Learner {
       ...denied.flatMap((denial) => [
         `# Denied${denial.isExpected ? ' on purpose' : ''}: ${denialText(denial)}`,
         ...(denial.allow ? [`# ${inert(denial.allow)}`] : []),
+        ...(denial.alsoOpens ?? []).map((text) => `#   also opens ${inert(text)}`),
       ]),
     ];
     return `${lines.join('\n')}\n`;

@@ -125,12 +125,18 @@ async function withPresets(client: Client, report: Report): Promise<Report> {
  */
 export function withLocalhostAdvice<Full extends Report>(report: Full): Full {
   const denied = report.denied.map((denial) => {
-    const port = /^host:(\d+)\/tcp$/.exec(denial.allow ?? '')?.[1];
-    return port !== undefined && isOnlyOnLoopback(Number(port))
-      ? { ...denial, allow: `localhost:${port}` }
-      : denial;
+    const allow = localhostEntry(denial);
+    // That entry opens no other address of the host.
+    const { alsoOpens: _, ...rest } = denial;
+    return allow === undefined ? denial : { ...rest, allow };
   });
   return { ...report, denied };
+}
+
+/** Returns the entry `localhost:PORT` if only that reaches the server of a denial. */
+export function localhostEntry({ allow = '' }: Denial): string | undefined {
+  const port = /^host:(\d+)\/tcp$/.exec(allow)?.[1];
+  return port !== undefined && isOnlyOnLoopback(Number(port)) ? `localhost:${port}` : undefined;
 }
 
 /**
