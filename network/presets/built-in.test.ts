@@ -13,7 +13,7 @@ test('all built-in presets are valid, and have a description', () => {
       .filter(({ problem, description }) => problem === undefined && description !== '')
       .map(({ name }) => name),
     `anthropic apk apt azure-openai bedrock cargo claude codex composer conda copilot dockerhub gemini ghcr github
-    github-pr gitlab gitlab-mr go huggingface maven npm nuget openai playwright pypi rubygems vertex`.split(
+    github-pr github-review gitlab gitlab-mr gitlab-review go huggingface maven npm nuget openai playwright pypi rubygems vertex`.split(
       /\s+/,
     ),
   );
@@ -21,7 +21,7 @@ test('all built-in presets are valid, and have a description', () => {
 
 test('presets of registries allow only GET, HEAD, and POST to named paths', () => {
   const others =
-    'anthropic azure-openai bedrock claude codex copilot gemini github-pr gitlab-mr openai vertex';
+    'anthropic azure-openai bedrock claude codex copilot gemini github-pr github-review gitlab-mr gitlab-review openai vertex';
   for (const { name, items } of presets.filter((each) => !others.split(' ').includes(each.name)))
     for (const item of items.filter((each) => !each.startsWith('unwanted ')))
       assert.match(item, /^\S+:(80|443) (GET\|HEAD( \/\S+)?|POST \/\S+( query)?)$/, name);

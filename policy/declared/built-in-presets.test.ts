@@ -66,7 +66,75 @@ for (const [preset, requests] of Object.entries(UNWANTED))
   });
 
 const VERTEX = 'POST eu-aiplatform.googleapis.com/v1/projects';
+const GRAPHQL = 'POST api.github.com/graphql mutation';
+const REPOSITORY = 'api.github.com/repos/acme/app';
+const MERGE_REQUESTS = 'gitlab.com/api/v4/projects/acme%2Fapp/merge_requests';
+const GITHUB_REVIEW = [
+  ...[
+    'updatePullRequest=plain',
+    'markPullRequestReadyForReview',
+    'addLabelsToLabelable',
+    'resolveReviewThread',
+  ].map((name) => `${GRAPHQL} ${name}`),
+  `${GRAPHQL} addPullRequestReview=COMMENT`,
+  `PATCH ${REPOSITORY}/pulls/7 field title|body=/tmp`,
+  `POST ${REPOSITORY}/pulls/7/reviews field body=plain|event=COMMENT`,
+  `POST ${REPOSITORY}/pulls/7/comments/1/replies`,
+];
+const GITHUB_DECISIONS = [
+  ...['', '=APPROVE'].flatMap((value) =>
+    ['add', 'submit'].map((verb) => `${GRAPHQL} ${verb}PullRequestReview${value}`),
+  ),
+  ...['', '=CLOSED', '=base'].map((value) => `${GRAPHQL} updatePullRequest${value}`),
+  ...['mergePullRequest', 'enablePullRequestAutoMerge', 'closePullRequest'].map(
+    (name) => `${GRAPHQL} ${name}`,
+  ),
+  ...['event', 'event=APPROVE'].map((name) => `POST ${REPOSITORY}/pulls/7/reviews field ${name}`),
+  ...['PATCH', 'POST'].map((method) => `${method} ${REPOSITORY}/pulls/7 field state=closed`),
+  `PUT ${REPOSITORY}/pulls/7/merge`,
+  'POST api.github.com/repos/acme/other/pulls/7/comments',
+];
+const GITLAB_REVIEW = [
+  `PUT ${MERGE_REQUESTS}/7 field title|add_labels|description=plain`,
+  `POST ${MERGE_REQUESTS}/7/discussions/1a/notes field body=plain`,
+  `PUT ${MERGE_REQUESTS}/7/discussions/1a field resolved`,
+  `POST ${MERGE_REQUESTS}/7/notes field body=/ready`,
+];
+const GITLAB_DECISIONS = [
+  ...['', '=/approve', '=/merge', '=/close', '=/ship', '=/submit_review'].flatMap((value) => [
+    ...['notes', 'discussions', 'discussions/1a/notes'].map(
+      (path) => `POST ${MERGE_REQUESTS}/7/${path} field body${value}`,
+    ),
+    `POST ${MERGE_REQUESTS} field description${value}`,
+    `PUT ${MERGE_REQUESTS}/7 field description${value}`,
+  ]),
+  `PUT ${MERGE_REQUESTS}/7 field state_event=close`,
+  `POST ${MERGE_REQUESTS}/7/approve`,
+  'POST gitlab.com/api/v4/projects/1/merge_requests/7/notes field body=plain',
+];
 const LIMITS: [egress: string, needed: string[], refused: string[]][] = [
+  [
+    '@github-pr Acme/App agent/*',
+    [
+      'POST github.com/acme/app.git/git-receive-pack push agent/a',
+      'POST api.github.com/repos/ACME/app/pulls',
+    ],
+    ['POST github.com/acme/app.git/git-receive-pack push Agent/a', ...GITHUB_REVIEW, ...GITHUB_DECISIONS],
+  ],
+  ['@github-review acme/app agent/*', [`${GRAPHQL} createPullRequest`, ...GITHUB_REVIEW], GITHUB_DECISIONS],
+  [
+    '@gitlab-mr Acme/App agent/*',
+    [
+      `POST ${MERGE_REQUESTS} field title|description=/label`,
+      `POST ${MERGE_REQUESTS}/7/notes field body=plain`,
+    ],
+    [...GITLAB_REVIEW, ...GITLAB_DECISIONS],
+  ],
+  [
+    '@gitlab-review acme/app agent/*',
+    ['POST gitlab.com/acme/app.git/git-receive-pack push agent/a', ...GITLAB_REVIEW],
+    GITLAB_DECISIONS,
+  ],
   [
     '@codex',
     ['accounts/check', 'config/bundle'].map((path) => `GET chatgpt.com/backend-api/wham/${path}`),

@@ -48,11 +48,14 @@ const PULL = {
   url: URL,
   state: 'OPEN',
   mergeStateStatus: 'CLEAN',
+  isDraft: true,
 };
 const REPOSITORY = {
   ...{ id: 'R_1', name: 'app', owner: { login: 'acme' }, defaultBranchRef: { name: 'main' } },
   ...{ viewerPermission: 'WRITE', hasIssuesEnabled: true },
 };
+
+const LABELS = { nodes: [{ id: 'L_1', name: 'bug' }], pageInfo: { hasNextPage: false } };
 
 /** Answers what `gh` asks about the pull request 7. Adds the first field of each mutation to `changes`. */
 export function githubApi(changes: string[]): Pages {
@@ -64,17 +67,40 @@ export function githubApi(changes: string[]): Pages {
       return json({ data: { [field]: { pullRequest: { id: PULL.id, url: URL } } } });
     if (field === 'addComment')
       return json({ data: { [field]: { commentEdge: { node: { url: `${URL}#c` } } } } });
+    if (field !== undefined) return json({ data: {} });
+    if (query.includes('RepositoryLabelList')) return json({ data: { repository: { labels: LABELS } } });
+    if (query.includes('projectItems(')) return json({ data: {} });
     if (query.includes('__type(')) return json({ data: {} });
     if (query.includes('pullRequests('))
       return json({ data: { repository: { pullRequests: { nodes: [] } } } });
     if (query.includes('pullRequest(')) return json({ data: { repository: { pullRequest: PULL } } });
     return json({ data: { repository: REPOSITORY, repo_000: REPOSITORY, viewer: { login: 'me' } } });
   };
-  return { 'api.github.com/graphql': answer, 'api.github.com/repos/acme/app': json({}) };
+  const paths = [
+    '',
+    '/pulls/7',
+    '/pulls/7/reviews',
+    '/pulls/7/comments/1/replies',
+    '/pulls/7/requested_reviewers',
+  ];
+  return {
+    'api.github.com/graphql': answer,
+    ...Object.fromEntries(paths.map((path) => [`api.github.com/repos/acme/app${path}`, json({})])),
+  };
 }
 
-/** Answers what `glab` asks about the merge request 7. */
-export function gitlabApi(): Pages {
+export const THREAD = 'ab'.repeat(20);
+
+/** Answers what `glab` asks about the merge request 7. Adds the text of each note to `notes`. */
+export function gitlabApi(notes: string[] = []): Pages {
+  const thread = { id: THREAD, notes: [{ id: 1, resolvable: true }] };
+  const noting =
+    (value: object) =>
+    ({ method }: IncomingMessage, body: Buffer): Reply => {
+      if (method === 'GET') return json([value]);
+      notes.push((JSON.parse(body.toString()) as { body: string }).body);
+      return json(value);
+    };
   const project = 'gitlab.com/api/v4/projects/acme%2Fapp';
   const request = {
     id: 7,
@@ -102,7 +128,10 @@ export function gitlabApi(): Pages {
     [`${project}/merge_requests`]: merge,
     [`${project}/merge_requests/7`]: merge,
     [`${project}/merge_requests/7/merge`]: merge,
-    [`${project}/merge_requests/7/notes`]: json({ id: 1 }),
-    [`${project}/merge_requests/7/discussions`]: json({ id: 'd', notes: [{ id: 1 }] }),
+    [`${project}/merge_requests/7/notes`]: noting({ id: 1 }),
+    'gitlab.com/api/v4/projects/1/merge_requests/7/notes': noting({ id: 1 }),
+    [`${project}/merge_requests/7/discussions`]: noting(thread),
+    [`${project}/merge_requests/7/discussions/${THREAD}`]: json(thread),
+    [`${project}/merge_requests/7/discussions/${THREAD}/notes`]: noting({ id: 2 }),
   };
 }

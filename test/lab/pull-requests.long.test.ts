@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { sized } from '../../base/core/long.test-support.ts';
 import { peer } from '../support/peers.ts';
 import { IMAGE } from './containers.ts';
-import { githubApi, gitlabApi, Repository } from './forge.ts';
+import { githubApi, gitlabApi, Repository, THREAD } from './forge.ts';
 import { type LabHost, WEIR } from './host.ts';
 import { httpsLab, setSecret } from './https-lab.ts';
 import { eventually } from './lab-test.ts';
@@ -207,3 +207,129 @@ lab.test(
     );
   },
 );
+
+/** Returns the entries that a report advises. */
+function adviceIn(report: string): string[] {
+  return Array.from(report.matchAll(/^ +--allow '([^']*)'/gm), ([, entry]) => entry!);
+}
+
+lab.test(
+  'with @github-review, gh does a round of review, but cannot approve, merge or close',
+  async (host) => {
+    const { changes } = await serveGithub(host);
+    const options = ['--allow', '@github-review Acme/App agent/*', '--secret', 'github'];
+    const mutation = (field: string): string => `gh api graphql -f query='mutation { ${field} { a } }'`;
+    const round = await run(
+      host,
+      [...options, '--fail-on-denied'],
+      `git clone -q https://github.com/acme/app.git; cd app; git checkout -qb agent/a; commit; git push -qu origin agent/a
+    gh pr create --head agent/a --title a --body b --label bug; gh pr edit 7 --title c --body '/tmp is full'
+    gh pr edit 7 --add-label bug; gh pr edit 7 --remove-reviewer ann; gh pr ready 7; gh pr review 7 --comment --body d
+    gh api repos/acme/app/pulls/7/comments/1/replies -f body=e; gh api -X PATCH repos/acme/app/pulls/7 -f title=f
+    gh api repos/acme/app/pulls/7/reviews -f event=COMMENT -f body=g
+    ${mutation('resolveReviewThread(input: { threadId: "T" })')}`,
+    );
+    assert.equal(round.code, 0, round.stderr);
+    for (const name of [
+      'updatePullRequest',
+      'markPullRequestReadyForReview',
+      'addPullRequestReview',
+      'resolveReviewThread',
+    ])
+      assert.ok(changes.includes(name), changes.join());
+    [changes.length, sites.seen.length] = [0, 0];
+    const { code, stderr } = await run(
+      host,
+      options,
+      `export GH_REPO=acme/app; no gh pr review 7 --approve; no gh pr merge 7 --merge; no gh pr close 7
+    no gh pr edit 7 --base other; no ${mutation('updatePullRequest(input: { state: CLOSED })')}
+    no gh api repos/acme/app/pulls/7/reviews -f event=APPROVE; no gh api -X PATCH repos/acme/app/pulls/7 -f state=closed`,
+    );
+    assert.deepEqual([code, changes, sites.writes], [0, [], ['POST api.github.com/graphql']], stderr);
+    for (const words of [
+      'addPullRequestReview=APPROVE',
+      'updatePullRequest=base',
+      'event=APPROVE',
+      'state=closed',
+    ])
+      assert.ok(
+        adviceIn(stderr).some((entry) => entry.endsWith(words)),
+        stderr,
+      );
+  },
+);
+
+lab.test(
+  'the advice for gh pr review --comment allows no approval, and the name alone both',
+  async (host) => {
+    const { changes } = await serveGithub(host);
+    const options = ['--allow', '@github', '--secret', 'github'];
+    const [comment, approve] = ['--comment --body a', '--approve'].map(
+      (flags) => `gh pr review 7 -R acme/app ${flags}`,
+    );
+    const [advice = ''] = adviceIn((await run(host, options, `no ${comment}`)).stderr);
+    assert.equal(advice, 'api.github.com:443 POST /graphql mutation addPullRequestReview=COMMENT');
+    const narrow = await run(host, [...options, '--allow', advice], `${comment}; no ${approve}`);
+    assert.deepEqual([narrow.code, changes.length], [0, 1], narrow.stderr);
+    const wide = [...options, '--allow', advice.replace('=COMMENT', '')];
+    assert.equal((await run(host, wide, `${comment}; ${approve}`)).code, 0);
+    const denied = await run(
+      host,
+      [...wide, '--deny', advice.replace('COMMENT', 'APPROVE')],
+      `${comment}; no ${approve}`,
+    );
+    assert.deepEqual([denied.code, changes.length], [0, 4], denied.stderr);
+  },
+);
+
+lab.test(
+  'with @gitlab-review, glab does a round of review, and no quick action approves, merges or closes',
+  async (host) => {
+    const notes: string[] = [];
+    await sites.serve(gitlabApi(notes));
+    await setSecret(host, 'gitlab', KEY, '--for', '@gitlab');
+    const allowing = (...entries: string[]): string[] => [
+      '--secret',
+      'gitlab',
+      ...entries.flatMap((each) => ['--allow', each]),
+    ];
+    const [review, mr] = [allowing('@gitlab-review acme/app agent/*'), '7 -R acme/app'];
+    const round = await run(
+      host,
+      [...review, '--fail-on-denied'],
+      `glab mr update ${mr} --title a --description b --label bug; glab mr update ${mr} --ready
+    glab api projects/acme%2Fapp/merge_requests/7/discussions/${THREAD}/notes -f body=reply
+    glab mr note ${mr} --resolve 1; glab mr note ${mr} -m done`,
+    );
+    assert.deepEqual([round.code, notes], [0, ['reply', 'done']], round.stderr);
+    sites.seen.length = 0;
+    for (const options of [review, allowing('@gitlab-mr acme/app agent/*')]) {
+      const { code, stderr } = await run(
+        host,
+        options,
+        `for action in approve close ship merge; do no glab mr note ${mr} -m "/$action"; done
+      no glab mr update ${mr} --description /approve; no glab mr close ${mr}; no glab mr approve ${mr}`,
+      );
+      assert.deepEqual([code, sites.writes], [0, []], stderr);
+    }
+    const note = 'glab api projects/1/merge_requests/7/notes -f body=';
+    const [advice = ''] = adviceIn((await run(host, review, `no ${note}a`)).stderr);
+    assert.equal(
+      advice,
+      'gitlab.com:443 POST /api/v4/projects/1/merge_requests/[0-9]+/notes field body=plain',
+    );
+    const { code, stderr } = await run(host, allowing(advice), `${note}a; no ${note}/merge`);
+    assert.deepEqual([code, notes], [0, ['reply', 'done', 'a']], stderr);
+  },
+);
+
+lab.test("a sandbox's attempt at SSH to GitHub gets no advice, and does not fail the job", async (host) => {
+  await serveGithub(host);
+  const { code, stderr } = await run(
+    host,
+    [...GITHUB, '--fail-on-denied'],
+    'no bash -c ": </dev/tcp/github.com/22"',
+  );
+  assert.deepEqual([code, adviceIn(stderr)], [0, []], stderr);
+  assert.match(stderr, /denied on purpose\n {2}connection to github\.com:22\n.*use HTTPS/);
+});

@@ -173,7 +173,9 @@ lab.test('following the advice of the reports ends with a run in which nothing i
   const script = `status host.docker.internal:6403; status -X PROPFIND 'https://api.example/a,b(c)'
     status -k https://192.168.93.3; status -d 1 https://b.wild.example/up`;
   const file = join(host.machine.folder, 'advice.json');
-  const rules = ['api.example:443 GET', 'b.wild.example:443 GET'];
+  const unnamed = await runSandbox(host, [], shell('status host.docker.internal:6403'));
+  assert.match(unnamed.stderr, /lookup of host\.docker\.internal\n.* --allow localhost:PORT\n/);
+  const rules = ['api.example:443 GET', 'b.wild.example:443 GET', 'localhost:6403'];
   let stdout = '';
   for (let round = 0; round < 3; round++) {
     ({ stdout } = await runSandbox(
