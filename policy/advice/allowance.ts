@@ -111,9 +111,7 @@ export function findAllowance(flow: api.Flow, direction: Direction, select = ser
     direction === 'egress' ? serverPart(flow, select) : addressedPart(flow, flow.source, 'from', select);
   const { name, others = [] } = peer;
   const attempt = intendedFlow(flow);
-  const isSandbox = flow.verdict !== 'allowed' && ignoresImports(flow.source.labels);
-  if (isSandbox && name !== undefined && isForgeSsh(name, attempt.destination.port))
-    return { reason: NO_SSH, ruleItems: [], alsoOpens: [] };
+  if (isUnwantedSsh(attempt, name)) return { reason: NO_SSH, ruleItems: [], alsoOpens: [] };
   const port = portPart(attempt, name);
   const ruleItems: object[] = peer.fields && port.fields ? [{ ...peer.fields, ...port.fields }] : [];
   if (ruleItems.length > 0 && name !== undefined)
@@ -129,6 +127,11 @@ export function findAllowance(flow: api.Flow, direction: Direction, select = ser
   const reason = peer.reason ?? port.reason;
   if (reason === undefined) return { item: `${peer.text}${port.text}`, ruleItems, alsoOpens };
   return { reason, ruleItems, alsoOpens: ruleItems.length > 0 ? alsoOpens : [] };
+}
+
+/** Whether a sandbox was denied SSH to GitHub or GitLab. One that the user has allowed gets its entry, for `--learn`. */
+function isUnwantedSsh({ verdict, source, destination }: api.Flow, name = ''): boolean {
+  return verdict !== 'allowed' && ignoresImports(source.labels) && isForgeSsh(name, destination.port);
 }
 
 /** Returns the connection that most likely was to follow a refused lookup. Any other flow is returned as it is. */

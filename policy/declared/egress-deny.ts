@@ -186,11 +186,7 @@ function requestDenial(text: string, name: NameSelector, { ports, rules }: PortR
     const site = { ...server, ...(method && { method }), ...(path && { path }) };
     return { egressDeny, denies: { site, ports, isWhole: false } };
   }
-  if (method !== 'POST')
-    throw invalidItem(
-      'a field can be denied only with POST',
-      'list the allowed fields instead, or deny the whole request',
-    );
+  requirePost(method);
   // A server may accept operations without POST, and without TLS.
   const site = {
     ...server,
@@ -201,6 +197,15 @@ function requestDenial(text: string, name: NameSelector, { ports, rules }: PortR
     egressDeny,
     denies: { site, ports: sharesTcpPort(ports, [HTTPS]) ? [...ports, HTTP] : ports, isWhole: false },
   };
+}
+
+/** Throws UserError for fields with PUT or PATCH. A denial reads only the body of a POST, and would deny all the others. */
+function requirePost(method: string | undefined): void {
+  if (method !== 'POST')
+    throw invalidItem(
+      'a field can be denied only with POST',
+      'list the allowed fields instead, or deny the whole request',
+    );
 }
 
 /** Whether a denial concerns neither containers nor hosts, as one of `*` and an unwanted request of a preset do. */

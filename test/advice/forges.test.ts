@@ -11,7 +11,7 @@ import { describeDenial } from '../../features/sandbox/cli/denial.ts';
 // past the index: it does not export the reports
 import { dropped, lookup, request } from '../../features/sandbox/cli/flows.test-support.ts';
 // past the index: it does not export the denials
-import { checkDenials } from '../../policy/declared/egress-deny.ts';
+import { checkDenials, denyLabels } from '../../policy/declared/egress-deny.ts';
 import { operationWords } from '../../policy/index.ts';
 // past the index: it does not export what tests share
 import { Container } from '../../policy/resolve/container.test-support.ts';
@@ -158,7 +158,7 @@ test('a denied name covers all its values, and a denied value one that is not un
       passes(
         [
           'container:weir.egress=api.test:443',
-          `container:weir.egress-deny=api.test:443 /graphql mutation ${denied}`,
+          ...denyLabels({ 'weir.egress-deny': `api.test:443 /graphql mutation ${denied}` }),
         ],
         mutation('addPullRequestReview', { event }),
       ),

@@ -68,10 +68,7 @@ function readFields(value: JsonObject): Operations {
   return { kind: 'json', operations };
 }
 
-/**
- * Returns the keys of a JSON object if a rule asks for these. Otherwise it tells GraphQL from MCP by the keys. An object
- * that could approve, merge or close is also reported unasked, so that the advice for it can name its fields.
- */
+/** Returns the keys of a JSON object if a rule asks for these. Otherwise it tells GraphQL from MCP by the keys. */
 function readJsonBody({ purpose, type, body, isWhole }: Question): Operations {
   if (!JSON_TYPE.test(type) && (!DEFAULT_TYPE.test(type) || hasFormFields(body)))
     throw new Unreadable('needs the header Content-Type: application/json');
@@ -82,7 +79,12 @@ function readJsonBody({ purpose, type, body, isWhole }: Question): Operations {
   if (isObject && 'query' in value) return { kind: 'graphql', operations: readGraphql(value) };
   const [first] = [value].flat();
   if (isJsonObject(first) && 'jsonrpc' in first) return { kind: 'mcp', operations: readMcp(value) };
-  const fields = isObject && (purpose === 'record' || purpose === 'learn') ? readFields(value) : undefined;
+  return readUnasked(value, purpose);
+}
+
+/** Returns the fields of an object that could approve, merge or close, so that the advice for it can name them. */
+function readUnasked(value: unknown, purpose: Purpose): Operations {
+  const fields = isJsonObject(value) && ['record', 'learn'].includes(purpose) ? readFields(value) : undefined;
   if (fields?.operations.some(hasValue)) return fields;
   throw new Unreadable('is neither one GraphQL document nor a message of MCP');
 }

@@ -110,29 +110,33 @@ export class Learner {
     if (entry !== undefined) this.#entries.set(entry, undefined);
   }
 
-  /**
-   * Records an HTTP request: with its operations if the proxy has read its body, as a comment if it needs operations
-   * but has none, and else by method and path.
-   */
-  #addRequest(flow: api.Flow, whole: api.FlowHttp): void {
-    const { bodyKind, operations: _, bodyProblem, ...request } = whole;
-    const [peer] = entryFor({ ...flow, request: { ...request, path: '/' } })?.split(' ') ?? [];
+  #addRequest(flow: api.Flow, seen: api.FlowHttp): void {
+    const { bodyKind, operations: _, bodyProblem: __, ...line } = seen;
+    const [peer] = entryFor({ ...flow, request: { ...line, path: '/' } })?.split(' ') ?? [];
     if (peer === undefined) return;
-    const isForge = REPOSITORY_API.test(request.path);
+    const isForge = REPOSITORY_API.test(line.path);
     // The fields of other APIs may differ in the next run. They are kept only where they limit a secret.
-    const kind = bodyKind === 'json' && !isForge && !this.#getsSecret(peer) ? undefined : bodyKind;
-    const read =
-      kind === undefined ? request : { ...request, bodyKind: kind, operations: advisedOperations(whole) };
-    const path = entryFor({ ...flow, request }) === undefined ? undefined : requestPattern(read).pattern;
-    const exact = `${peer} ${request.method} ${path}`;
-    if (isForge || kind !== undefined) this.#limited.add(`${peer} ${request.method}`);
-    if (path === undefined) return this.#addMethodAndPath(peer, request.method, path);
-    if (kind === undefined && request.method === 'POST' && GENERAL_PATH.test(exact))
-      return void this.#unread.set(exact, bodyProblem ?? UNREAD);
-    for (const text of openedAtForge(read))
-      this.#opened.set(exact, (this.#opened.get(exact) ?? new Set()).add(text));
-    if (kind === undefined) this.#addMethodAndPath(peer, request.method, path);
-    else this.#addBody(exact, { kind, operations: advisedOperations(whole) });
+    const request: api.FlowHttp = bodyKind === 'json' && !isForge && !this.#getsSecret(peer) ? line : seen;
+    if (isForge || request.bodyKind !== undefined) this.#limited.add(`${peer} ${line.method}`);
+    if (entryFor({ ...flow, request: line }) === undefined)
+      this.#addMethodAndPath(peer, line.method, undefined);
+    else this.#addListable(peer, request);
+  }
+
+  /**
+   * Records a request whose path an entry can have: with its operations if the proxy has read its body, as a comment if it
+   * needs operations but has none, and else by method and path.
+   */
+  #addListable(peer: string, request: api.FlowHttp): void {
+    const { method, bodyKind: kind, bodyProblem = UNREAD } = request;
+    const path = requestPattern(request).pattern;
+    const entry = `${peer} ${method} ${path}`;
+    if (kind === undefined && method === 'POST' && GENERAL_PATH.test(entry))
+      return void this.#unread.set(entry, bodyProblem);
+    for (const text of openedAtForge(request))
+      this.#opened.set(entry, (this.#opened.get(entry) ?? new Set()).add(text));
+    if (kind === undefined) this.#addMethodAndPath(peer, method, path);
+    else this.#addBody(entry, { kind, operations: advisedOperations(request) });
   }
 
   /**
