@@ -254,7 +254,9 @@ export function Panel(props: { title: string; close(): void; children: Component
     addEventListener('keydown', onKey);
     return () => {
       removeEventListener('keydown', onKey);
-      if (document.activeElement?.closest('.panel')) opener?.focus();
+      // The body has the focus if an update has removed the part of the panel that had it.
+      const focused = document.activeElement;
+      if (focused === document.body || focused?.closest('.panel')) opener?.focus();
     };
   }, []);
   return (

@@ -58,10 +58,11 @@ ui.test('the map shows a denial live, and the rule that it offers allows the con
   const command = await page.locator('details pre').innerText();
   await host.run(['sh', '-c', command.replace('sudo weir', WEIR)]);
   await answered(host, 'tool', '200');
-  await page.keyboard.press('Escape');
-  await page.locator('.edge:focus').waitFor();
   await edge('tool to web, port 80, allowed').waitFor();
   await edge('tool to web, port 80, now allowed').waitFor();
+  await page.getByText('Or import a rule').waitFor({ state: 'detached' });
+  await page.keyboard.press('Escape');
+  await page.locator('.edge:focus').waitFor();
 });
 
 ui.test('a drag moves the map and selects nothing, and a key fits it again', async () => {
