@@ -92,6 +92,11 @@ export interface SecretHeader {
   value: string;
   /** The only requests that get the header; a path that matches `AMBIGUOUS_PATH` never does. Default: all requests. */
   paths?: HttpRule[];
+  /**
+   * The headers and query parameters in which the server takes a credential, each one of `CREDENTIAL_FIELDS`. A request
+   * that gets this header loses the client's values of these, and so does one whose path is ambiguous.
+   */
+  credentials?: string[];
 }
 
 /**

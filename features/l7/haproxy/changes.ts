@@ -35,8 +35,11 @@ import { httpClauses, type Sides } from '../secret-headers.ts';
 import { headerCondition, HTTP_OFFSET_GROUP, httpBranch, httpPattern } from './branch.ts';
 import { type Branch, combine, type Combined } from './combine.ts';
 
-/** The letters of tokens. `secret` and `log` change nothing: they name a secret, or a mismatched header, for the record. */
-export const TOKEN = { remove: 'd', add: 'a', secret: 's', log: 'l', refusal: '!' };
+/**
+ * The letters of tokens. `credential` removes the client's own credential (credentials-config.ts). `secret` and `log`
+ * change nothing: they name a secret, or a mismatched header, for the record.
+ */
+export const TOKEN = { remove: 'd', add: 'a', credential: 'c', secret: 's', log: 'l', refusal: '!' };
 /** The prefix of a verdict's result which tells HAProxy to look up the header changes of the request. */
 export const MARK = 'C';
 /** The letter of the first token in a result whose only change is to replace one header. */
@@ -66,6 +69,9 @@ export interface ChangeLines {
   fixed?: string;
 }
 
+/** A change of one header. With `isCredential`, it removes the client's credential from a header or from the query. */
+type Change = HeaderMatch & { isCredential?: true };
+
 /** A possible change: `match` names the header and the action, for the requests that fit `clause`. */
 interface Action {
   clause: HttpRule;
@@ -80,7 +86,7 @@ interface Action {
  */
 interface Choices {
   patterns: Combined[];
-  outcomes: HeaderMatch[][];
+  outcomes: Change[][];
 }
 
 export function token(letter: string, name: string): string {
@@ -102,13 +108,16 @@ export function changeLines(id: string, sides: Sides, headers: readonly SecretHe
   const fixed = new Map(
     headers.filter(({ paths }) => !paths).map((header) => [fieldKey(header.name), header]),
   );
-  const choices = headerActions(sides, headers, new Set(fixed.keys())).map(actionChoices);
-  const always = Array.from(fixed.values(), replacement);
+  const ofPaths = headerActions(sides, headers, new Set(fixed.keys())).map(actionChoices);
+  const choices = [...ofPaths, ...credentialChoices(headers)];
+  const removed = credentialRemovals([...fixed.values()]);
+  // If an API has only one credential, the secret replaces it anyway, and the request can take the shorter path.
+  const always = [...Array.from(fixed.values(), replacement), ...(removed.length > 1 ? removed : [])];
   if (choices.length === 0 && always.length === 0) return { lines: [], problems: [], mark: '' };
   const usable = choices.filter((each) => each !== undefined);
   const steps = usable.flatMap(({ patterns }) => patterns).length;
   const isWithinLimits =
-    usable.length === choices.length && usable.length <= MAX_HEADERS && steps <= MAX_STEPS;
+    usable.length === choices.length && ofPaths.length <= MAX_HEADERS && steps <= MAX_STEPS;
   const found =
     usable.length === 0
       ? { lines: [], fixed: lastResult(always, true) }
@@ -121,6 +130,26 @@ export function changeLines(id: string, sides: Sides, headers: readonly SecretHe
 
 function replacement({ name, value, secret }: SecretHeader): HeaderMatch {
   return { name: fieldKey(name), value, secret: { name: secret }, mismatch: 'REPLACE' };
+}
+
+function credentialRemovals(headers: readonly SecretHeader[]): Change[] {
+  const names = new Set(headers.flatMap(({ credentials = [] }) => credentials));
+  return Array.from(names, (name) => ({ name, isCredential: true }));
+}
+
+/**
+ * Returns the choice that removes the client's credentials for secrets with paths, if there are any. It also does so on
+ * an ambiguous path, which gets no secret although the server may read it as one of these paths.
+ */
+function credentialChoices(headers: readonly SecretHeader[]): (Choices | undefined)[] {
+  const limited = headers.filter(({ paths, credentials }) => paths && credentials);
+  if (limited.length === 0) return [];
+  const any = httpBranch({ rule: 0, match: {} });
+  const { patterns, tooLarge } = combine([
+    { ...any, tokens: [`(?=${AMBIGUOUS_PATH})`, ...any.tokens] },
+    ...limited.flatMap(({ paths = [] }) => paths.map((match) => httpBranch({ rule: 0, match }))),
+  ]);
+  return [tooLarge.length === 0 ? { patterns, outcomes: [credentialRemovals(limited)] } : undefined];
 }
 
 export function refusal(reason: keyof typeof REFUSALS): string {
@@ -136,12 +165,12 @@ function fixedLines(id: string, result: string): string[] {
  * Returns the lines of all steps. Each pattern has one line that finds the clause, and one line for each possible
  * result. The changes in `always` are added to the last result.
  */
-function stepLines(id: string, headers: readonly Choices[], always: readonly HeaderMatch[]): string[] {
+function stepLines(id: string, headers: readonly Choices[], always: readonly Change[]): string[] {
   const lines: string[] = [];
   let step = 0;
   for (const [at, { patterns, outcomes }] of headers.entries()) {
     const next = step + patterns.length;
-    const resultOf = (matches: readonly HeaderMatch[]): string =>
+    const resultOf = (matches: readonly Change[]): string =>
       at === headers.length - 1
         ? lastResult([...always, ...matches], at === 0)
         : `+${stepName(next)}${matchTokens(matches)}`;
@@ -227,7 +256,7 @@ function actionRuns(
 }
 
 /** Returns the result of the last step: `.` and its tokens, or the form with `SINGLE` if that applies. */
-function lastResult(matches: readonly HeaderMatch[], isOnlyStep: boolean): string {
+function lastResult(matches: readonly Change[], isOnlyStep: boolean): string {
   const [first, second] = matches;
   const tokens = matchTokens(matches);
   const isSingle =
@@ -236,8 +265,9 @@ function lastResult(matches: readonly HeaderMatch[], isOnlyStep: boolean): strin
   return `${token(SINGLE, first.name)}.${matchTokens([{ ...first, name: '', mismatch: 'ADD' }])}`;
 }
 
-function matchTokens(matches: readonly HeaderMatch[]): string {
-  const tokens = matches.map(({ name, value = '', secret, mismatch }) => {
+function matchTokens(matches: readonly Change[]): string {
+  const tokens = matches.map(({ name, value = '', secret, mismatch, isCredential }) => {
+    if (isCredential) return `${token(TOKEN.credential, name)}.`;
     if (mismatch === 'LOG') return `${token(TOKEN.log, name)}.`;
     const removal = mismatch === 'ADD' ? '' : `${token(TOKEN.remove, name)}.`;
     if (mismatch === 'DELETE') return removal;

@@ -52,7 +52,7 @@ test('the map that DNS answers change comes before all other maps and conditions
 
 test('a secret in a query replaces its parameter and no header, and is removed from redirects and links', () => {
   const rules = configOf({ changedNames: ['?key', 'x-key'] }).matchAll(
-    /http-(?:request|response) (\w+-(?:query|header) \S+?)[ =].*txn\.changes/g,
+    /http-(?:request|response) (\w+-(?:query|header) \S+?)[ =].*txn\.changes\) -m \w+ \/[^c]/g,
   );
   assert.deepEqual([...new Set(Array.from(rules, ([, action = '']) => action))].toSorted(), [
     ...['add-header x-key', 'del-header x-key'],

@@ -32,6 +32,7 @@ import { DRAIN_SERVER, listenerSocket, unansweredRules } from './answers-config.
 import { againRules, CHECK_SERVERS, LOG_ONCE } from './body-config.ts';
 import { failureAnswers, note, refuse } from './causes.ts';
 import { changeRules, echoRules } from './changes-config.ts';
+import { credentialRules } from './credentials-config.ts';
 import { HANDSHAKE_FORMAT } from './handshake-record.ts';
 import { logFormat, RING } from './records.ts';
 import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_GRPC, IS_USUAL, keyRule } from './rules-config.ts';
@@ -238,10 +239,11 @@ function backends({ tls, changedNames, version }: Options): string[] {
   ];
   return [
     ...RULE_MAPS.map((map) =>
-      backend(map, decisionRules(map, { frontend: SITES, changedNames }), [
-        ...CHECK_SERVERS,
-        ...DRAIN_SERVER,
-      ]),
+      backend(
+        map,
+        [...decisionRules(map, { frontend: SITES, changedNames }), ...credentialRules()],
+        [...CHECK_SERVERS, ...DRAIN_SERVER, ...REFUSAL_SERVER],
+      ),
     ),
     backend('origins', originRules),
   ];

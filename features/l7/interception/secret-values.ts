@@ -15,7 +15,7 @@ import {
   secretProblem,
   type SecretUse,
 } from '../../../policy/index.ts';
-import { headerValue, type Secret, type SecretName } from '../../secrets/index.ts';
+import { credentialFields, headerValue, type Secret, type SecretName } from '../../secrets/index.ts';
 import type { Origin, SecretHeader } from '../engine.ts';
 import type { InterceptionSources } from './sources.ts';
 
@@ -49,9 +49,15 @@ export class SecretValues {
     return secretBindings(secret).flatMap(({ names, header }) => {
       const paths = secretPaths(names, server, port);
       // An empty list means that this header is not for the server, and undefined that it is for all its paths.
-      return paths?.length === 0
-        ? []
-        : { secret: name, name: header.name, value: headerValue(header, value), ...(paths && { paths }) };
+      if (paths?.length === 0) return [];
+      const credentials = credentialFields(server, header.name);
+      return {
+        secret: name,
+        name: header.name,
+        value: headerValue(header, value),
+        ...(paths && { paths }),
+        ...(credentials.length > 0 && { credentials }),
+      };
     });
   }
 

@@ -1,0 +1,117 @@
+/** The client's own credentials in a request that gets the secret of a recipe, in the real proxy. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { after, describe, test } from 'node:test';
+import { installedPath } from '../../base/core/index.ts';
+// past the index: no other part turns secrets into headers
+import { SecretValues } from '../../features/l7/interception/secret-values.ts';
+// past the index: no other part reads recipes
+import { changedSecret } from '../../features/secrets/change.ts';
+import type { Secret } from '../../features/secrets/index.ts';
+import { ENGINE, ProxyRig } from '../api/requests-rig.ts';
+import { Clients, resolved, serveTls, siteSlot, world } from '../api/requests-sites-rig.ts';
+import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
+
+enterOwnNamespace();
+const SITE = 513;
+const rig = await ProxyRig.start([SITE]);
+const clients = new Clients();
+after(() => (clients.close(), rig[Symbol.asyncDispose]()));
+await rig.reopen({ roots: () => world.root });
+const { seen, server } = await serveTls(rig, SITE, { pem: await world.sign('api.test') });
+
+const ofRecipe = (name: string): Secret =>
+  changedSecret(name, { names: [`@${name}`], value: name }, undefined);
+
+/** Gives a server these secrets. Returns a function that sends a request, and returns its target and headers as they arrive. */
+async function serve(name: string, ...secrets: Secret[]) {
+  const pem = await world.sign(name);
+  server.setSecureContext({ cert: pem, key: pem });
+  const values = new SecretValues(
+    sketchOf<ConstructorParameters<typeof SecretValues>[0]>({
+      get: (wanted: { name: string }) => secrets.find((secret) => secret.name === wanted.name),
+    }),
+  );
+  const headers = secrets.flatMap((secret) => values.headers(secret.name, name));
+  await rig.engine.apply([siteSlot(SITE, { names: [await resolved(name)], headers })]);
+  const talk = await clients.talk(SITE, name);
+  return async (target: string, ...sent: string[]): Promise<string[]> => {
+    assert.equal(await talk.status(`GET ${target}`, `Host: ${name}`, ...sent), 200);
+    const { url, headers: arrived } = seen.at(-1)!;
+    return [url, ...arrived.filter((line) => !line.startsWith('host:')).toSorted()];
+  };
+}
+
+describe('credentials', { skip: ENGINE === 'envoy' && 'Envoy refuses secrets' }, () => {
+  test("another account's key does not arrive in the API's other header, but another secret does", async () => {
+    const own = [
+      'X-Api-Key: other',
+      'x_api_key: other',
+      'Authorization: Bearer other',
+      'Cookie: a=b',
+      'X-A: 1',
+    ];
+    const [bearer, key] = ['authorization: Bearer claude', 'x-api-key: anthropic'];
+    for (const [recipes, expected] of [
+      [['claude'], [bearer, 'x-a: 1']],
+      [['anthropic'], ['x-a: 1', key]],
+      [
+        ['anthropic', 'claude'],
+        [bearer, 'x-a: 1', key],
+      ],
+    ] as const) {
+      const send = await serve('api.anthropic.com', ...recipes.map(ofRecipe));
+      assert.deepEqual(await send('/v1/messages?key=a', ...own), ['/v1/messages?key=a', ...expected]);
+    }
+  });
+
+  test('a key in the query is removed in every spelling, and the other parameters stay', async () => {
+    const send = await serve('generativelanguage.googleapis.com', ofRecipe('gemini'));
+    for (const [query, expected] of [
+      ['', ''],
+      ['?alt=sse&monkey=1&keys=%26key=2', '?alt=sse&monkey=1&keys=%26key=2'],
+      ['?key=a&alt=sse&key=b&key', '?alt=sse'],
+      ['?a=1;%6Bey=a&$key=b&KEY[]=c&access%5ftoken=d&b=2', '?a=1&b=2'],
+      ['?key=a', '?'],
+    ])
+      assert.deepEqual(await send(`/v1${query}`, 'Authorization: Bearer other'), [
+        `/v1${expected}`,
+        'x-goog-api-key: gemini',
+      ]);
+  });
+
+  test('a secret with paths removes credentials on these and on ambiguous paths, but on no others', async () => {
+    const send = await serve('gitlab.com', ofRecipe('gitlab'));
+    const own = ['Authorization: other', 'JOB-TOKEN: other', 'PRIVATE-TOKEN: other'];
+    assert.deepEqual(await send('/api/v4/user?a=1&private_token=b', ...own), [
+      '/api/v4/user?a=1',
+      'private-token: gitlab',
+    ]);
+    assert.deepEqual(await send('/a/b.git/info/refs', ...own), [
+      '/a/b.git/info/refs',
+      `authorization: Basic ${btoa('oauth2:gitlab')}`,
+    ]);
+    assert.deepEqual(await send('//api/v4/user', ...own), ['//api/v4/user']);
+    assert.deepEqual(await send('/jwt/auth', ...own), [
+      '/jwt/auth',
+      ...own.map((line) => line.toLowerCase()),
+    ]);
+  });
+
+  test("a key among a WebSocket's protocols is removed, and the others stay", async () => {
+    const send = await serve('api.openai.com', ofRecipe('openai'));
+    const [, , protocols] = await send(
+      '/',
+      'Sec-WebSocket-Protocol: realtime, openai-insecure-api-key.other',
+    );
+    assert.match(protocols ?? '', /^sec-websocket-protocol: realtime, ?removed-by-weir$/);
+  });
+
+  test('a secret that an earlier release has stored removes credentials too', async () => {
+    const file = readFileSync(installedPath('test/formats/a89f8675/secrets/bedrock.json'), 'utf8');
+    const stored = { ...(JSON.parse(file) as { secret: Secret }).secret, name: 'bedrock' };
+    const send = await serve('bedrock-mantle.eu-west-1.api.aws', stored);
+    assert.deepEqual(await send('/v1', 'X-Api-Key: other'), ['/v1', 'authorization: Bearer sample-value']);
+  });
+});
