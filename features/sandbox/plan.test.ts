@@ -161,6 +161,30 @@ test("ports of localhost lead to the host's loopback device, and then Docker's n
   ]);
 });
 
+test('requests to a port of localhost can be allowed and denied, but not with Envoy', async () => {
+  const allow = ['localhost:81 /mcp tool a|b', 'host.docker.internal:82 GET'];
+  const { labels } = await plan({
+    allow: [...allow, 'world'],
+    deny: ['localhost:81 /mcp tool b', '127.0.0.1:82 GET /a'],
+  });
+  assert.deepEqual(
+    [labels['weir.egress'], labels['weir.egress-deny'], labels['weir.localhost']],
+    ['host:81/tcp /mcp tool a|b, host:82/tcp GET, world', 'host:81 /mcp tool b, host:82 GET /a', '81,82'],
+  );
+  assert.deepEqual((await plan({ allow: [...allow, 'host:81 /mcp tool c'] })).warnings, []);
+  const envoy = { config: { ...CONFIG, proxyEngine: 'envoy' } } as const;
+  await plan({ allow: ['localhost:81'] }, envoy);
+  await assert.rejects(plan({ allow }, envoy), /envoy does not support rules on requests to localhost/);
+});
+
+test('with both recipes for npm, its settings have a placeholder for each registry', () => {
+  const [npm, github] = ['npmrc', 'github.npmrc'].map((file) => ({
+    name: file,
+    variables: [`NPM_CONFIG_GLOBALCONFIG=${TRUST_TARGET}/${file}`],
+  }));
+  assert.deepEqual(secretPlaceholders([npm!, github!]), { NPM_CONFIG_GLOBALCONFIG: `${TRUST_TARGET}/npmrc` });
+});
+
 test('the label weir.localhost has only numbers of ports', () => {
   assert.deepEqual(parseLocalhostPorts('80, 65535,80'), [80, 65_535]);
   for (const text of ['0', '65536', '80/tcp'])

@@ -63,6 +63,7 @@ const OPTION_TERMS: InspectionTerms = {
 };
 
 const JAVA = 'JAVA_TOOL_OPTIONS';
+const NPM_SETTINGS = `NPM_CONFIG_GLOBALCONFIG=${TRUST_TARGET}/npmrc`;
 
 interface Sources {
   config: Pick<
@@ -251,6 +252,8 @@ export function secretPlaceholders(secrets: readonly Secret[]): Record<string, s
     ),
   );
   const names = [...used.map(({ name }) => name), ...secrets.flatMap(({ variables = [] }) => variables)];
+  // npm reads only one such file. That of @npm also has the line for @github-npm, so it comes last and wins.
+  if (names.includes(NPM_SETTINGS)) names.push(NPM_SETTINGS);
   return Object.fromEntries(
     names.map((text) => [text.replace(/=.*/, ''), /=(.*)/.exec(text)?.[1] ?? PLACEHOLDER]),
   );

@@ -43,10 +43,16 @@ export function buildTrustFiles(
     'bundle.p12': buildJavaStore(roots + own),
     'apt.conf': `Acquire::https::CAInfo "${folder}/bundle.crt";\n`,
     wgetrc: `ca_certificate = ${folder}/bundle.crt\n`,
-    npmrc: '//registry.npmjs.org/:_authToken=set-by-weir\n', // The recipe @npm uses this file.
+    // The recipe @npm uses the first file, and @github-npm the second, with which npmjs.org gets no wrong token.
+    npmrc: npmToken('registry.npmjs.org') + npmToken('npm.pkg.github.com'),
+    'github.npmrc': npmToken('npm.pkg.github.com'),
     env: variables.join(''),
     'bundle.crt': roots + own, // This is written last, because Docker's start waits for it.
   };
+}
+
+function npmToken(registry: string): string {
+  return `//${registry}/:_authToken=set-by-weir\n`;
 }
 
 const VERSION = der(TAG.integer, Buffer.of(3));
