@@ -9,7 +9,8 @@ import { githubApi, gitlabApi, Repository } from './forge.ts';
 import { type LabHost, WEIR } from './host.ts';
 import { httpsLab, setSecret } from './https-lab.ts';
 import { eventually } from './lab-test.ts';
-import { StandIns } from './preset-lab.ts';
+import { json, type Pages, redirect, type Reply, StandIns } from './preset-lab.ts';
+import { npmPages } from './preset-registries.ts';
 import type { Result } from './run.ts';
 import { MACHINE_PROGRAMS, sandboxCommand } from './sandbox-lab.ts';
 
@@ -116,6 +117,53 @@ lab.test(
       'mutation deleteRef',
     ])
       assert.match(stderr, new RegExp(`\\(${words}\\)\n +--allow '[^']+ ${words}'`));
+  },
+);
+
+lab.test('git and gh print why they were refused and what is allowed, and the job fails', async (host) => {
+  await serveGithub(host);
+  const { code, stdout, stderr } = await run(
+    host,
+    [...GITHUB, '--fail-on-denied'],
+    `exec 2>&1; git clone -q https://github.com/acme/app.git; cd app; commit; no git push
+    head -c 5M /dev/urandom >large; commit; no git push origin main:large
+    no gh pr merge 7 --merge; no gh api graphql -f query='mutation { deleteRef(input: {}) { a } }'`,
+  );
+  assert.equal(code, 77, stdout + stderr);
+  for (const ref of ['main', 'large'])
+    assert.ok(
+      stdout.includes(`[remote rejected] main -> ${ref} (denied by weir; allowed: push agent/*`),
+      stdout,
+    );
+  assert.match(stdout, /^GraphQL: weir: .* \(mutation mergePullRequest\)\nAt this path they allow: query/m);
+  assert.match(stdout, /^weir: .* \(mutation deleteRef\)/m);
+});
+
+lab.test(
+  "with @github-npm, npm installs a private package, and only GitHub's registry gets the token",
+  async (host) => {
+    const [registry, downloads] = ['npm.pkg.github.com', 'pkg-npm.githubusercontent.com'];
+    const [tarball, pages] = [`${registry}/@acme/hello/-/hello-1.0.0.tgz`, npmPages(registry)];
+    const needing =
+      (authorization: string | undefined, reply: unknown): Pages[string] =>
+      ({ headers }) =>
+        headers.authorization === authorization ? (reply as Reply) : { status: 401 };
+    await sites.serve({
+      [`${registry}/@acme%2fhello`]: needing(`Bearer ${KEY}`, pages[`${registry}/@acme%2fhello`]),
+      [`${registry}/@acme%2fmine`]: needing(`Bearer ${KEY}`, json({})),
+      [tarball]: needing(`Bearer ${KEY}`, redirect(`https://${downloads}/blob`)),
+      [`${downloads}/blob`]: needing(undefined, pages[tarball]),
+    });
+    await setSecret(host, 'github-npm', KEY, '--for', '@github-npm');
+    const { code, stdout, stderr } = await run(
+      host,
+      ['--secret', 'github-npm', '--allow', `${downloads}:443 GET|HEAD`],
+      `mkdir app; cd app; echo '{"name": "@acme/mine", "version": "1.0.0"}' >package.json
+    echo '@acme:registry=https://${registry}' >.npmrc; export npm_config_update_notifier=false
+    npm install --no-audit @acme/hello; node -r @acme/hello -e ''; npm publish`,
+    );
+    assert.deepEqual([code, sites.writes], [0, [`PUT ${registry}/@acme%2fmine`]], stderr);
+    assert.match(stdout, /^hello$/m);
   },
 );
 

@@ -4,19 +4,22 @@
  * over its protocol SPOP. The checker answers with the "operations" in the body, such as `push refs/heads/main` or
  * `tool search`, and HAProxy compares them with the rules.
  *
- * The answer sets three variables in HAProxy. `body` has the operations, or the reason why they are unknown
+ * The answer sets four variables in HAProxy. `body` has the operations, or the reason why they are unknown
  * (body-text.ts). `words` has the text to append to an entry of the label `weir.egress` to allow them. `not` has
- * the kinds of body that are ruled out (rule-out.ts).
+ * the kinds of body that are ruled out (rule-out.ts). `answered` shows that the checker works, so that HAProxy
+ * can let it write the response to a denied request (refusal-server.ts).
  *
  * The checker parses what containers send, so it has a user of its own, no capability, and neither keys nor rules.
  */
+import { once } from 'node:events';
 import { chmodSync, renameSync, rmSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { createServer, type Server } from 'node:net';
 // past the index: the checker's process loads as little as it can
 import { allowingWords, SERVER_WIDE } from '../../../policy/requests/operations.ts';
 import { bodyText } from './body-text.ts';
-import { probeSocket, SOCKET_FOLDER, SPOP_SOCKET } from './sockets.ts';
+import { probeSocket, REFUSAL_SOCKET, SOCKET_FOLDER, SPOP_SOCKET } from './sockets.ts';
 import { type Purpose, type Question, readBody } from './read-body.ts';
+import { createRefusalServer } from './refusal-server.ts';
 import { ruleOut } from './rule-out.ts';
 import { serveSpop, type Value } from './spop.ts';
 
@@ -49,18 +52,27 @@ function answer(values: ReadonlyMap<string, Value>): Record<string, string> {
   return isOther || purpose === 'record' || purpose === 'learn' ? { not } : { not, body: bodyText(body) };
 }
 
-// Both sockets are named after this process. `temporary` is for HAProxy, and gets its final name below. `probe` is for
-// the agent's health checks.
-const [temporary, probe] = [`${SOCKET_FOLDER}/${probeSocket(process.pid)}`, probeSocket(process.pid)];
-for (const path of [temporary, probe]) rmSync(path, { force: true });
-createServer((connection) => serveSpop(connection, answer)).listen(temporary, () => {
+// This socket is for the agent's health checks. It is named after this process, and exists once the others work.
+const probe = probeSocket(process.pid);
+
+/** Listens for HAProxy. The rename takes over from a process that is being replaced, without a moment in which none listens. */
+async function listen(server: Server, name: string): Promise<void> {
+  const temporary = `${SOCKET_FOLDER}/${probe}`;
+  rmSync(temporary, { force: true });
+  await once(server.listen(temporary), 'listening');
   chmodSync(temporary, 0o666);
-  // The rename takes over from a process that is being replaced, without a moment in which none listens.
-  renameSync(temporary, `${SOCKET_FOLDER}/${SPOP_SOCKET}`);
-  createServer((agent) => agent.on('error', () => agent.destroy()).end()).listen(probe);
-});
+  renameSync(temporary, `${SOCKET_FOLDER}/${name}`);
+}
 
 process.once('SIGTERM', () => {
   rmSync(probe, { force: true });
   process.exit(0);
 });
+
+rmSync(probe, { force: true });
+await listen(createRefusalServer(), REFUSAL_SOCKET);
+await listen(
+  createServer((connection) => serveSpop(connection, (values) => ({ ...answer(values), answered: '1' }))),
+  SPOP_SOCKET,
+);
+createServer((agent) => agent.on('error', () => agent.destroy()).end()).listen(probe);

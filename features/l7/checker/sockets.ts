@@ -10,6 +10,10 @@ export const SOCKET_FOLDER = '/proc/self/fd/4';
 export const CHECKER_FOLDER = 'checker';
 /** The socket in that folder. SPOP is HAProxy's protocol for consulting another process. */
 export const SPOP_SOCKET = 'spop.sock';
+/** The socket in that folder at which the checker answers denied requests (refusal-server.ts). */
+export const REFUSAL_SOCKET = 'refusal.sock';
+/** The header with which HAProxy sends these requests: `PROTOCOL.SUMMARY.TEXT`, with the last two in base64. */
+export const REFUSAL_HEADER = 'weir-refusal';
 
 /** Returns the name of the socket for the agent's health checks of a process, which is in the checker's working folder. */
 export function probeSocket(pid: number): string {

@@ -35,13 +35,28 @@ export const BODY = 'txn.checker.body';
 export const WORDS = 'txn.checker.words';
 /** The variable with the kinds that the body certainly is not, separated by spaces. */
 export const RULED_OUT = 'txn.checker.not';
+/** The variable that the checker sets in each answer. */
+export const ANSWERED = 'txn.checker.answered';
+/** The condition that the checker has answered for this request. */
+export const IS_ANSWERED = `{ var(${ANSWERED}) -m found }`;
+/**
+ * The key prefix for the lookup of the operations that the client's rules allow at a request's path. The result has
+ * them as in an entry, in base64url.
+ */
+export const LISTS_ALLOWED = 'w';
 /** The name of the section that calls the checker, and of that section's socket. */
 export const CHECK = 'check';
 /**
  * The headers that carry data on the detour. Towards the section `CHECK`, `check` has `PURPOSE/FRONTEND`. On the
- * return, `check` has the value of `BODY`, `words` that of `WORDS`, and `not` that of `RULED_OUT`.
+ * return, `check` has the value of `BODY`, `words` that of `WORDS`, `not` that of `RULED_OUT`, and `answered` that of
+ * `ANSWERED`.
  */
-export const HEADERS = { check: 'weir-check', words: 'weir-words', not: 'weir-not' };
+export const HEADERS = {
+  check: 'weir-check',
+  words: 'weir-words',
+  not: 'weir-not',
+  answered: 'weir-answered',
+};
 /** The delimiter around the values of `HEADERS`, which would otherwise lose their leading and trailing spaces. */
 export const FENCE = '|';
 /** The options of the `server` lines that lead to the internal listeners of the detour. */
@@ -97,6 +112,7 @@ export function againRules(frontend: string, threads: string): string[] {
     read(BODY, HEADERS.check),
     read(WORDS, HEADERS.words),
     read(RULED_OUT, HEADERS.not),
+    read(ANSWERED, HEADERS.answered),
     ...Object.values(HEADERS).map((header) => `http-request del-header ${header} if ${IS_BACK}`),
   ];
 }

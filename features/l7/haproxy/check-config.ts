@@ -22,6 +22,7 @@ import { SHARED } from '../process.ts';
 import { listenerSocket } from './answers-config.ts';
 import {
   againSocket,
+  ANSWERED,
   BODY,
   CHECK,
   FENCE,
@@ -118,6 +119,7 @@ function askingRules(): string[] {
     `http-request set-header ${HEADERS.check} ${FENCE}%[var(${BODY})]${FENCE}`,
     `http-request set-header ${HEADERS.words} ${FENCE}%[var(${WORDS})]${FENCE}`,
     `http-request set-header ${HEADERS.not} ${FENCE}%[var(${RULED_OUT})]${FENCE}`,
+    `http-request set-header ${HEADERS.answered} ${FENCE}%[var(${ANSWERED})]${FENCE}`,
     'http-request set-log-level silent',
   ];
 }

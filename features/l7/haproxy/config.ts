@@ -27,6 +27,7 @@ import { isAtLeast } from './find.ts';
 import { NAMES_MAP } from './interception-maps.ts';
 import { ACTION, type HaproxyKind, MAP_COUNTS, mapName, OTHER_PROTOCOL, SLOTS_MAP } from './maps.ts';
 import { logFormat, RING } from './records.ts';
+import { GETS_REFUSAL, REFUSAL, REFUSAL_SERVER } from './refusal-config.ts';
 import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_ALLOWED, keyRule } from './rules-config.ts';
 import { REFUSE_INVALID, resultIs, section, slotAddresses, slotLimits, steps } from './rules-config.ts';
 import {
@@ -143,6 +144,7 @@ backend tcp
   source 0.0.0.0 usesrc clientip
   server original 0.0.0.0
 ${section('backend detour', ['option http-no-delay', ...CHECK_SERVERS])}
+${section(`backend ${REFUSAL}`, REFUSAL_SERVER)}
 ${section(`listen ${DRAIN}`, DRAIN_RULES)}
 ${httpBackend('h1', options, ['server original 0.0.0.0 proto h1'])}
 ${httpBackend('h2', options, ['server original 0.0.0.0 proto h2'])}
@@ -189,6 +191,7 @@ function httpRules(map: string, threads: string): string[] {
     REFUSE_INVALID,
     ...decisionRules(map, { frontend: map }),
     `use_backend detour if ${IS_DETOUR}`,
+    `use_backend ${REFUSAL} if ${GETS_REFUSAL}`,
     `use_backend ${DRAIN} if ${IS_DRAINED}`,
     USE_ORIGIN,
     'use_backend h2 if { fc_http_major eq 2 }',

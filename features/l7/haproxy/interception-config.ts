@@ -35,6 +35,7 @@ import { changeRules, echoRules } from './changes-config.ts';
 import { credentialRules } from './credentials-config.ts';
 import { HANDSHAKE_FORMAT } from './handshake-record.ts';
 import { logFormat, RING } from './records.ts';
+import { REFUSAL_SERVER } from './refusal-config.ts';
 import { decisionRules, HTTP_BACKEND, HTTP_FRONTEND, IS_GRPC, IS_USUAL, keyRule } from './rules-config.ts';
 import { REFUSE_INVALID, section, slotAddresses, slotLimits } from './rules-config.ts';
 import {

@@ -25,13 +25,14 @@ import {
   type Direction,
   hasRequest,
   type HttpRule,
+  operationWords,
   otherProtocolRule,
   patternToPcre,
 } from '../../../policy/index.ts';
 import type { Purpose } from '../checker/read-body.ts';
 import type { InterceptedGroup, Slot, SlotSide } from '../engine.ts';
 import { httpClauses, type Sides } from '../secret-headers.ts';
-import { WANTS_BODY } from './body-config.ts';
+import { LISTS_ALLOWED, WANTS_BODY } from './body-config.ts';
 import { HTTP_OFFSET_GROUP, httpBranch, httpPattern, serverNameBranch } from './branch.ts';
 import { changeLines } from './changes.ts';
 import { type Branch, combine } from './combine.ts';
@@ -59,6 +60,8 @@ const DIRECTIONS = ['egress', 'ingress'] as const;
 const MATCH_LIMIT = 100_000;
 /** The greatest length of a pattern of hosts that certainly fits into a map line. */
 const MAX_HOSTS = 8000;
+/** The greatest length of the allowed operations that the response to a denied request lists. */
+const MAX_ALLOWED = 1000;
 
 export interface SlotLines {
   /** The ID, which is derived from the rules. A key starts with `s` and this ID. */
@@ -119,7 +122,10 @@ export function linesOfSides(id: string, sides: Sides & Partial<InterceptedGroup
       action: at === steps.length - 1 ? finalAction : ACTION.next,
     });
   }
-  lines.defaults.push(...changes.lines, ...(isHttp ? bodyLines(id, sides) : []));
+  lines.defaults.push(
+    ...changes.lines,
+    ...(isHttp ? [...bodyLines(id, sides), ...allowedLines(id, sides)] : []),
+  );
   lines.problems.push(...changes.problems);
   lines.fixedChanges = changes.fixed;
   return lines;
@@ -151,6 +157,28 @@ export function bodyLines(id: string, sides: Sides): string[] {
     ...Array.from(searched, (pattern) => `${tag}${pattern} ${'search' satisfies Purpose}`),
     ...(isLearning ? [`${tag}${IS_POST} ${'learn' satisfies Purpose}`] : []),
   ];
+}
+
+/**
+ * Returns the lines that find the operations which the client's rules allow at a request's path, for the response to a
+ * denied request. Entries for the same requests share a line, because HAProxy finds only the first line that matches.
+ */
+function allowedLines(id: string, { egress }: Sides): string[] {
+  const entries = new Map<string, Set<string>>();
+  for (const { match } of httpClauses({ ...(egress && { egress }) })) {
+    const { body, ...requests } = match;
+    if (typeof body !== 'object') continue;
+    const key = JSON.stringify(requests);
+    entries.set(key, (entries.get(key) ?? new Set<string>()).add(operationWords(body.operations)));
+  }
+  return [...entries].flatMap(([requests, words]) => {
+    const text = [...words].join(', or ');
+    const shown = text.length > MAX_ALLOWED ? `${text.slice(0, MAX_ALLOWED)}...` : text;
+    const result = Buffer.from(shown).toString('base64url');
+    return combine([httpBranch({ rule: 0, match: JSON.parse(requests) as HttpRule })]).patterns.map(
+      ({ pattern }) => String.raw`\A${LISTS_ALLOWED}s${id}\n${httpPattern(pattern)} ${result}`,
+    );
+  });
 }
 
 /**

@@ -21,12 +21,21 @@ import { PROBLEM } from '../checker/body-text.ts';
 import { FIRST_PORT } from '../engine.ts';
 import { SHARED } from '../process.ts';
 import { bodyRules, IS_DRAINED } from './answers-config.ts';
-import { BODY, bodyCheck, IS_WANTED, lateBodyCheck, purposeLookup, WORDS } from './body-config.ts';
+import {
+  BODY,
+  bodyCheck,
+  IS_WANTED,
+  lateBodyCheck,
+  LISTS_ALLOWED,
+  purposeLookup,
+  WORDS,
+} from './body-config.ts';
 import { changeLookups, singleChange } from './changes-config.ts';
 import { OFFSET_LINE } from './combine.ts';
 import { BEFORE_ENTRY } from './denials.ts';
 import { ACTION, MAX_LAYERS } from './maps.ts';
 import { KEEP_ENDS } from './records.ts';
+import { GETS_REFUSAL, protocolRules, refusalRules } from './refusal-config.ts';
 
 export const IS_ALLOWED = resultIs(ACTION.allow, ACTION.open);
 export const IS_GRPC = '{ req.fhdr(content-type) -m beg application/grpc }';
@@ -37,6 +46,8 @@ const BY_EGRESS = `{ var(txn.result) -m beg ${ACTION.deny}de ${ACTION.suggest}de
 const HAS_REQUEST = '{ var(txn.denied) -m found }';
 const HAS_ITEM = '{ var(txn.item) -m found }';
 const HAS_WORDS = `{ var(${WORDS}) -m len gt 0 }`;
+const HAS_ENTRY = '{ var(txn.entry) -m found }';
+const HAS_ALLOWED = '{ var(txn.allowed) -m found }';
 const MAX_PATH = 512;
 /**
  * Matches a host that a suggested entry can name. It excludes addresses and reserved words such as `world`
@@ -54,6 +65,7 @@ const PATH = String.raw`(?!.*(?:${DOTS}))/(?:[\w./~@:=&;!+()-]|%(?!00)[\da-fA-F]
 const FITS_ITEM = String.raw`^(?:${LABEL_METHODS.filter((method) => method !== 'CONNECT').join('|')})\x20${DENIAL_NAME}\x20(?!.{${MAX_PATH}})${PATH}\z`;
 const REQUEST = 'weir: the egress rules of this container do not allow %[var(txn.denied)]';
 const BY_ENTRY = `weir: %[var(txn.denied)] matches this entry of --deny or weir.egress-deny: %[var(txn.entry)]`;
+const ALLOWED = 'At this path they allow: %[var(txn.allowed)]';
 const ITEM = "'%[var(txn.item)]'";
 const ADVICE = [
   `To allow it, add this item to the label weir.egress: %[var(txn.item)]`,
@@ -169,8 +181,8 @@ export function keyRule(id: string): string {
 
 /**
  * Returns the rules that look up the verdict in `map`, and answer denied requests. The section that has these rules
- * must route two kinds of requests itself: denied uploads to `DRAIN`, which discards the body and answers 403
- * (answers-config.ts), and requests whose body the checker must read to `CHECK` (body-config.ts). Only a backend for
+ * must route three kinds of requests itself: denied uploads to `DRAIN`, which discards the body and answers 403
+ * (answers-config.ts), denied requests of git, MCP and GraphQL to `REFUSAL` (refusal-config.ts), and requests whose body the checker must read to `CHECK` (body-config.ts). Only a backend for
  * intercepted names passes `changedNames`, the headers that it can change.
  */
 export function decisionRules(
@@ -201,8 +213,12 @@ export function decisionRules(
     `http-request del-header upgrade unless ${isFree} || ${isWebSocket}`,
     ...denialTexts(changedNames !== undefined),
     ...grpcDenials(`!${IS_ALLOWED} ${IS_GRPC}`),
-    ...bodyRules(`!${IS_ALLOWED}`),
     ...OPERATION_TEXTS,
+    `http-request set-var(txn.allowed) str(${LISTS_ALLOWED}),concat(,txn.key),map_regm(${SHARED}/${map}),ub64dec if ${HAS_WORDS} ${HAS_REQUEST} !${HAS_ENTRY}`,
+    ...protocolRules(`!${IS_ALLOWED}`),
+    ...REFUSAL_TEXTS,
+    ...refusalRules(),
+    ...bodyRules(`!${IS_ALLOWED}`),
     ...httpDenials(`!${IS_ALLOWED}`),
   ];
 }
@@ -254,6 +270,23 @@ const OPERATION_TEXTS = [
   `http-request set-var-fmt(txn.denied) "%[var(txn.denied)] (%[var(${BODY}),bytes(2)])" if ${HAS_REQUEST} { var(${BODY}),bytes(1) -m beg ${PROBLEM} }`,
 ];
 
+/** Returns a rule that sets a text for `refusalRules`. A later rule replaces it. */
+function refusalText(name: 'summary' | 'text', lines: string[], condition = ''): string {
+  return `http-request set-var-fmt(txn.${name}) "${lines.join(String.raw`\r\n`)}" if ${GETS_REFUSAL} ${condition}`;
+}
+
+/** The rules that set the texts for `refusalRules`. A long entry is not suggested, because the text could be cut in it. */
+const REFUSAL_TEXTS = [
+  refusalText('summary', ['denied by weir']),
+  refusalText('summary', ['denied by weir; allowed: %[var(txn.allowed)]'], HAS_ALLOWED),
+  refusalText('summary', ['denied by weir; it matches --deny %[var(txn.entry)]'], HAS_ENTRY),
+  refusalText('text', [FIRST_LINE]),
+  refusalText('text', [REQUEST], HAS_REQUEST),
+  refusalText('text', [BY_ENTRY], HAS_ENTRY),
+  refusalText('text', [REQUEST, ALLOWED], HAS_ALLOWED),
+  refusalText('text', ['%[var(txn.text)]', ...ADVICE], '{ var(txn.item) -m len lt 700 }'),
+];
+
 /** Returns the answers to denied gRPC calls that fit `condition`. */
 export function grpcDenials(condition: string): string[] {
   const answer = (message: string, further = ''): string =>
@@ -275,8 +308,9 @@ export function httpDenials(condition: string): string[] {
   const explained = (lines: string[]): string =>
     String.raw`lf-string "${FIRST_LINE}\r\n${lines.join(String.raw`\r\n`)}\r\n" hdr x-content-type-options nosniff`;
   return [
+    answer(explained([REQUEST, ALLOWED, ...ADVICE]), `${HAS_ITEM} ${HAS_ALLOWED}`),
     answer(explained([REQUEST, ...ADVICE]), HAS_ITEM),
-    answer(explained([BY_ENTRY]), '{ var(txn.entry) -m found }'),
+    answer(explained([BY_ENTRY]), HAS_ENTRY),
     answer(explained([REQUEST]), HAS_REQUEST),
     answer(String.raw`string "${FIRST_LINE}\r\n"`),
   ];
