@@ -123,6 +123,8 @@ export interface DeniedName {
    * TLS then refuses other protocols, because it cannot check plain HTTP.
    */
   anyHost?: true;
+  /** The server is this host, under any name, and no other peer. */
+  isHost?: true;
 }
 
 /** All fields must match. At most one of `role` and `apiKey` is set. */

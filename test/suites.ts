@@ -322,6 +322,12 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
     concerns: 'policy/presets features/secrets/authority',
   },
   {
+    name: 'clients of MCP',
+    files: 'mcp-clients',
+    peers: 'mcp-sdk',
+    concerns: 'features/l7/checker features/l7/loopback features/sandbox/localhost',
+  },
+  {
     name: 'clients of presets',
     files: 'preset-clients pull-requests',
     peers: 'clients',

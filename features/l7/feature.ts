@@ -1,8 +1,9 @@
 /**
  * Plugs L7 rules into the agent: rules on HTTP and Kafka requests and on TLS server names, which proxies enforce. The
- * agent consists of subsystems, which it opens in the order of their `needs` and `precedes`. This file defines three:
+ * agent consists of subsystems, which it opens in the order of their `needs` and `precedes`. This file defines four:
  * - `proxyCheckSubsystem` selects the "engine", HAProxy or Envoy, so that rules which it cannot enforce are refused.
  * - `requestsSubsystem` runs the proxies, gives them the rules in force, and passes their requests to `weir observe`.
+ * - `loopbackProxySubsystem` lets HAProxy check requests to the host's loopback device.
  * - `requestRecordsSubsystem` counts these requests for the metrics, and logs the uses of secrets.
  *
  * `l7Feature` also has the subsystem for a company's upstream proxy. The "connector" is the process that relays
@@ -25,6 +26,7 @@ import type { Rule } from '../../policy/index.ts';
 import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
 import { authoritySubsystem, secretsSubsystem } from '../secrets/feature.ts';
 import { trustFolderPath } from '../secrets/index.ts';
+import { LoopbackProxy } from './loopback.ts';
 import { ProxyCheck } from './proxy-check.ts';
 import { requestPublisher } from './request-events.ts';
 import { Requests, stopProxies } from './requests.ts';
@@ -124,6 +126,17 @@ export const requestsSubsystem = defineSubsystem({
       restore: () => requests.start(),
       close: () => requests.close(),
     };
+  },
+});
+
+/** Leads connections to the host's loopback device through HAProxy. With Envoy, there is no `loopbackProxy`. */
+export const loopbackProxySubsystem = defineSubsystem({
+  name: 'proxy for localhost',
+  needs: [proxyCheckSubsystem, requestsSubsystem],
+  open: ({ config, proxyCheck: { engine } }) => {
+    const folder = join(config.runDir, PROXY_FOLDER, engine.name);
+    const loopbackProxy = engine.name === 'haproxy' ? new LoopbackProxy(folder) : undefined;
+    return { loopbackProxy, close: async () => loopbackProxy?.close() };
   },
 });
 

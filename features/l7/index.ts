@@ -12,6 +12,7 @@ export { FIRST_PORT, TERMINATING, UNTRUSTED } from './engine.ts';
 export { openEnvoy } from './envoy/index.ts';
 export { findHaproxy, openHaproxy } from './haproxy/index.ts';
 export { proxyComparisons } from './comparisons.ts';
+export { LoopbackProxy, loopbackSlot } from './loopback.ts';
 export { stopProxyProcess } from './process.ts';
 export { Requests } from './requests.ts';
 export type { ProxyAccess } from './upstream/control.ts';

@@ -5,6 +5,7 @@
  * rules from them.
  */
 import { pathWithoutTokens } from '../../base/core/index.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import type { PolicyRepository } from '../../network/index.ts';
 import type { ConnectionLog, Monitor, RequestEvent } from '../../observe/index.ts';
 import type { RequestRecord } from './engine.ts';
@@ -14,6 +15,9 @@ interface Sources {
   monitor: Monitor;
   connections: ConnectionLog;
 }
+
+/** The server of a request that the agent has relayed to the host's loopback device (loopback.ts). */
+const HOST = { endpoint: 0, identity: RESERVED.host };
 
 /** Hides the parts of a path that look like access tokens. */
 function withoutTokens(request: RequestRecord['request']): RequestRecord['request'] {
@@ -30,7 +34,8 @@ export function requestPublisher(parts: Sources, showsValues = false): (record: 
   const { names } = parts.monitor;
   const eventOf = (record: RequestRecord): RequestEvent => {
     const { client, server } = record;
-    const [from, to] = [names.partyAt(client.address), names.partyAt(server.address)];
+    const isLoopback = server.address === '127.0.0.1' || server.address === '::1';
+    const [from, to] = [names.partyAt(client.address), isLoopback ? HOST : names.partyAt(server.address)];
     // One literal is several times as fast as spreads or Object.assign.
     return {
       source: client.address,

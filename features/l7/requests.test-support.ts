@@ -55,6 +55,7 @@ export class MemoryDatapath implements SlotDatapath {
       sets: this.sets,
       released: this.released,
       pairs: (): SetPair[] => [...this.sets.keys()].map((egress) => ({ egress, ingress: 0 })),
+      egressSet: () => 0,
       setsOf: (identity: number) => (this.sets.has(identity) ? [identity] : []),
       forget: (set: number) => void this.released.delete(set),
     },

@@ -33,6 +33,8 @@ import {
 } from '../../network/feature.ts';
 import { clusterEndpoints, endpointViews } from '../../network/index.ts';
 import { monitorSubsystem } from '../../observe/feature.ts';
+import { loopbackProxySubsystem } from '../l7/feature.ts';
+import { loopbackSlot } from '../l7/index.ts';
 import { relayedEvent } from '../names/index.ts';
 import { authoritySubsystem } from '../secrets/feature.ts';
 import { TRACE_NEEDS } from '../trace/feature.ts';
@@ -47,6 +49,7 @@ import {
   LocalhostRelays,
   mayRelay,
   parseLocalhostPorts,
+  type Route,
 } from './localhost.ts';
 import { planSandbox } from './plan.ts';
 import { Starts } from './starts.ts';
@@ -239,35 +242,39 @@ const jobsSubsystem = defineSubsystem({
 });
 
 /**
- * Relays the ports of `weir.localhost` (localhost.ts). These connections bypass the datapath and the proxy, so this
- * subsystem traces each one itself, refuses ports with L7 rules, and publishes the flow.
+ * Relays the ports of `weir.localhost` (localhost.ts). These connections bypass the datapath, so this subsystem traces
+ * each one itself. It leads those with HTTP rules through the proxy, and publishes the flow of the others.
  */
 const localhostSubsystem = defineSubsystem({
   name: 'ports of localhost',
-  needs: [...TRACE_NEEDS, runtimeSubsystem, dockerSubsystem, monitorSubsystem],
+  needs: [...TRACE_NEEDS, runtimeSubsystem, dockerSubsystem, monitorSubsystem, loopbackProxySubsystem],
   open: (inputs) => {
-    const isAllowed = (containerId: string, port: number): boolean => {
+    const endpointOf = (containerId: string) =>
+      inputs.datapath.endpoints.list().find(({ owner }) => owner?.containerId === containerId);
+    const findRoute = (containerId: string, port: number): Route | undefined => {
       const ends = {
         source: { endpoint: `container-id:${containerId}` },
         destination: { labels: ['reserved:host'] },
       };
       try {
         const traced = traceHere(inputs, { ...ends, dports: [{ port, protocol: 'TCP' }] });
-        return inputs.config.policyLabels === 'on' && mayRelay(traced);
+        if (inputs.config.policyLabels !== 'on' || traced.verdict === 'denied') return undefined;
+        if (mayRelay(traced)) return 'direct';
       } catch {
-        return false; // The container has ended.
+        return undefined; // The container has ended.
       }
+      const { owner, addresses: [address] = [] } = endpointOf(containerId) ?? {};
+      const slot = owner && loopbackSlot(inputs.datapath, owner, port);
+      return slot === undefined || address === undefined ? undefined : { slot, address };
     };
     const onRelayed = (containerId: string, from: number, port: number): void => {
-      const endpoint = inputs.datapath.endpoints
-        .list()
-        .find(({ owner }) => owner?.containerId === containerId);
+      const endpoint = endpointOf(containerId);
       if (endpoint === undefined) return;
       const client = { address: endpoint.addresses[0] ?? '', port: from, protocol: TCP, endpoint };
       const event = relayedEvent({ client, server: { address: '127.0.0.1', port, identity: RESERVED.host } });
       inputs.monitor.publish({ ...event, revision: inputs.policy.revision });
     };
-    return followContainers(new LocalhostRelays({ ...inputs, isAllowed, onRelayed }), inputs);
+    return followContainers(new LocalhostRelays({ ...inputs, findRoute, onRelayed }), inputs);
   },
 });
 

@@ -5,7 +5,8 @@
  * The agent listens on each of these ports at 127.0.0.1 inside the container's network namespace (called `sandbox`
  * here, as in Docker), and relays each connection to the same port of the host's loopback device. No other container
  * can reach these listeners. The server sees a local client and a local `Host` header, which local model servers and
- * MCP servers require.
+ * MCP servers require. If the port has HTTP rules, the connection passes weir's proxy on the way
+ * (features/l7/loopback.ts).
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import {
@@ -20,6 +21,7 @@ import {
 import { inNetworkNamespace, openServer } from '../../base/kernel/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import type { Endpoints, Runtime } from '../../network/endpoint/index.ts';
+import type { LoopbackProxy } from '../l7/index.ts';
 
 export const LOCALHOST_KEY = 'weir.localhost' satisfies LabelKey;
 /**
@@ -32,6 +34,8 @@ const MAX_PORTS = 16;
  * connections are closed at once.
  */
 const MAX_CONNECTIONS = 256;
+/** The limit of a port's sockets, of which a connection through the proxy has four. With HTTP/2, it could have more. */
+const MAX_SOCKETS = 4 * MAX_CONNECTIONS;
 /** The time between updates while a container has listeners. */
 const REVIEW_MS = 1_000;
 const LOOPBACK = [
@@ -62,18 +66,30 @@ export function mayRelay({
   return verdict !== 'denied' && verdict !== 'redirected' && requestRules.length === 0;
 }
 
+/** The way of a connection: straight to the server, or through this slot of the proxy, as a client with this address. */
+export type Route = 'direct' | { slot: number; address: string };
+
+interface Relay {
+  server: Server;
+  /** Each open socket, with the route of its connection as JSON. */
+  sockets: Map<Socket, string>;
+  findRoute: () => Route | undefined;
+}
+
 interface Sources {
   endpoints: Pick<Endpoints, 'sandboxes'>;
   runtime: Pick<Runtime, 'namespaceOf'>;
-  /** Whether the rules of a container allow all connections to a port of the host. */
-  isAllowed: (containerId: string, port: number) => boolean;
+  /** Returns the route that the rules of a container give its connections to a port of the host; undefined to refuse them. */
+  findRoute: (containerId: string, port: number) => Route | undefined;
+  loopbackProxy: Pick<LoopbackProxy, 'connect'> | undefined;
+  /** Called for each direct connection. The proxy reports the requests of the others. */
   onRelayed: (containerId: string, clientPort: number, port: number) => void;
 }
 
 export class LocalhostRelays {
   readonly #parts: Sources;
   /** The listeners and their connections, by network namespace and port. */
-  readonly #relays = new Map<string, { server: Server; sockets: Set<Socket>; isAllowed: () => boolean }>();
+  readonly #relays = new Map<string, Relay>();
 
   constructor(parts: Sources) {
     this.#parts = parts;
@@ -92,7 +108,7 @@ export class LocalhostRelays {
         wanted.set(`${sandbox} ${port}`, () => this.#open(sandbox, container.id, port));
     }
     for (const key of this.#relays.keys()) if (!wanted.has(key)) this.#close(key);
-    this.#endDenied();
+    this.#endOutdated();
     const failures: unknown[] = [];
     for (const [key, open] of wanted) {
       try {
@@ -109,31 +125,56 @@ export class LocalhostRelays {
     for (const key of this.#relays.keys()) this.#close(key);
   }
 
-  /** Ends the connections that the rules no longer allow. The datapath cannot, because it does not see them. */
-  #endDenied(): void {
-    for (const { sockets, isAllowed } of this.#relays.values())
-      if (sockets.size > 0 && !isAllowed()) for (const socket of sockets) socket.destroy();
+  /** Ends the connections that the rules now deny or give another route. The datapath cannot, because it does not see them. */
+  #endOutdated(): void {
+    for (const { sockets, findRoute } of this.#relays.values()) {
+      const current = sockets.size > 0 ? JSON.stringify(findRoute()) : undefined;
+      for (const [socket, route] of sockets) if (route !== current) socket.destroy();
+    }
   }
 
   #open(sandbox: string, containerId: string, port: number): void {
     const path = this.#parts.runtime.namespaceOf(sandbox);
     if (path === undefined) return;
     const fd = inNetworkNamespace(path, () => openServer('127.0.0.1', port, 'TCP'));
-    const sockets = new Set<Socket>();
-    const isAllowed = (): boolean => this.#parts.isAllowed(containerId, port);
+    const sockets: Relay['sockets'] = new Map();
+    const findRoute = (): Route | undefined => this.#parts.findRoute(containerId, port);
     const server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
-      if (!isAllowed()) return void client.on('error', () => {}).resetAndDestroy();
-      this.#parts.onRelayed(containerId, client.remotePort ?? 0, port);
-      relay(client, port, sockets);
+      const route = findRoute();
+      const join = (one: Socket, other: Socket): void => relay(one, other, sockets, JSON.stringify(route));
+      const onAllowed = (socket: Socket): void =>
+        sockets.size < MAX_SOCKETS ? join(socket, connectToHost(port)) : void socket.destroy();
+      const next =
+        route && this.#connect(route, { containerId, from: client.remotePort ?? 0, port }, onAllowed);
+      if (next === undefined) client.on('error', () => {}).resetAndDestroy();
+      else join(client, next);
     });
     server.on('error', () => {}).listen({ fd }).maxConnections = MAX_CONNECTIONS;
-    this.#relays.set(`${sandbox} ${port}`, { server, sockets, isAllowed });
+    this.#relays.set(`${sandbox} ${port}`, { server, sockets, findRoute });
+  }
+
+  /** Returns the socket that gets a client's bytes, or undefined if the route needs a proxy that is not there. */
+  #connect(
+    route: Route,
+    { containerId, from, port }: { containerId: string; from: number; port: number },
+    onAllowed: (socket: Socket) => void,
+  ): Socket | undefined {
+    if (route === 'direct') {
+      this.#parts.onRelayed(containerId, from, port);
+      return connectToHost(port);
+    }
+    try {
+      const client = { address: route.address, port: from };
+      return this.#parts.loopbackProxy?.connect({ slot: route.slot, client, port, onAllowed });
+    } catch {
+      return undefined;
+    }
   }
 
   #close(key: string): void {
-    const { server, sockets = [] } = this.#relays.get(key) ?? {};
+    const { server, sockets } = this.#relays.get(key) ?? {};
     server?.close();
-    for (const socket of sockets) socket.destroy();
+    for (const socket of sockets?.keys() ?? []) socket.destroy();
     this.#relays.delete(key);
   }
 }
@@ -190,19 +231,21 @@ function validPorts(text: string): number[] {
   }
 }
 
-/**
- * Connects a client to the port on the host's loopback device, by IPv4 or IPv6. Both sockets are in `sockets` while open.
- */
-function relay(client: Socket, port: number, sockets: Set<Socket>): void {
-  const server = connect({
+/** Connects to a port on the host's loopback device, by IPv4 or IPv6. */
+function connectToHost(port: number): Socket {
+  return connect({
     ...{ host: 'localhost', port, allowHalfOpen: true, noDelay: true, autoSelectFamily: true },
     lookup: (_name, _options, done) => done(null, LOOPBACK),
   });
+}
+
+/** Copies the bytes of two sockets to each other. Both are in `sockets` while open. */
+function relay(client: Socket, server: Socket, sockets: Relay['sockets'], route: string): void {
   for (const [from, to] of [
     [client, server],
     [server, client],
   ] as const) {
-    sockets.add(from);
+    sockets.set(from, route);
     from
       .on('error', () => to.destroy())
       .on('close', () => sockets.delete(from))

@@ -32,6 +32,7 @@ const CONFIG = {
   policyMode: 'default',
   scope: 'local',
   upstreamProxy: undefined,
+  proxyEngine: 'haproxy',
   runDir: '/run/weir',
 } as const;
 const SANDBOX = { 'weir.inspect': 'all', 'weir.deny-response': 'icmp', 'weir.only-labels': 'true' };
@@ -91,15 +92,16 @@ test('a wrong rule is refused with the option or the line that has it', async ()
     [{ allow: ['[::]/0:443'], deny: ['a.example'] }, /^with --allow \[::\]\/0:443, a program can reach/],
     [{ allow: ['0.0.0.0/0', '@npm'], deny: ['a.example'] }, /^with --allow 0.0.0.0\/0, a program can reach/],
     [
-      { allow: ['localhost:3000'], deny: ['a.example:3000 /a tool x'] },
-      /cannot be checked on localhost:3000/,
+      { allow: ['localhost:8443'], deny: ['a.example:8443 /a tool x'] },
+      /cannot be checked on localhost:8443/,
     ],
     [{ deny: ['fd00::1'] }, /^--deny/],
     [{ allow: ['localhost/tcp'] }, /localhost takes one TCP port/],
     [{ allow: ['127.0.0.1:53/udp'] }, /localhost takes one TCP port/],
     [{ allow: ['[::1]:80-81'] }, /localhost takes one TCP port/],
     [{ allow: ['localhost'] }, /localhost takes one TCP port/],
-    [{ allow: ['localhost:80 GET /a:80'] }, /localhost takes one TCP port/],
+    [{ allow: ['localhost:9092 produce a'] }, /only requests of HTTP/],
+    [{ deny: ['localhost:8443 /mcp tool a'] }, /only requests to a DNS name/],
     [{ allow: Array.from({ length: 17 }, (_, at) => `localhost:${at + 1}`) }, /more than 16 ports/],
   ];
   for (const [spec, message] of cases)

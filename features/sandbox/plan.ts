@@ -45,6 +45,7 @@ import {
   allowsSsh,
   denialWarnings,
   DOCKER_HOST,
+  findLocalhostRequest,
   isDockerHostItem,
   planDenials,
   planEgress,
@@ -68,7 +69,7 @@ const NPM_SETTINGS = `NPM_CONFIG_GLOBALCONFIG=${TRUST_TARGET}/npmrc`;
 interface Sources {
   config: Pick<
     ProxyConfig & DockerConfig,
-    'policyLabels' | 'policyMode' | 'scope' | 'upstreamProxy' | 'runDir'
+    'policyLabels' | 'policyMode' | 'scope' | 'upstreamProxy' | 'runDir' | 'proxyEngine'
   >;
   secrets: Pick<Secrets, 'require'>;
   datapath: Pick<Datapath, 'audit'>;
@@ -132,7 +133,7 @@ function planLabels(
   secrets: readonly Secret[],
 ): Record<string, string> {
   const denials = planDenials(parts, spec, egress, localhost);
-  if (localhost.length > 0) requireLocalhost(parts, localhost);
+  if (localhost.length > 0) requireLocalhost(parts, localhost, egress);
   return {
     [POLICY_KEYS.ingress]: planIngress(parts, spec.ingress ?? []),
     [POLICY_KEYS.egress]: egress,
@@ -172,8 +173,14 @@ function requireEnforcement({ config, datapath }: Sources): void {
     throw refusal('this host is in audit mode', 'end it with weir config PolicyAuditMode=disable');
 }
 
-function requireLocalhost({ config }: Sources, ports: readonly number[]): void {
+function requireLocalhost({ config }: Sources, ports: readonly number[], egress: string): void {
   parseLocalhostPorts(ports.join());
+  if (config.proxyEngine === 'envoy' && findLocalhostRequest(egress, ports) !== undefined)
+    throw new UserError(
+      'POLICY_LABEL_INVALID',
+      '--allow localhost: proxy-engine envoy does not support rules on requests to localhost',
+      { hint: 'write the port alone, or set proxy-engine to haproxy' },
+    );
   if (config.policyLabels !== 'on')
     throw new UserError(
       'POLICY_LABEL_INVALID',

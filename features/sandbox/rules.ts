@@ -54,6 +54,7 @@ type EgressItem = NonNullable<Rule['egress']>[number];
 export const DOCKER_HOST = 'host.docker.internal';
 const LOCALHOST = 'localhost';
 const LOOPBACK_RANGES = ['127.0.0.1/32', '::1/128'];
+const TLS_PORTS = [443, 8443];
 const WHOLE_RANGES = ['0.0.0.0/0', '::/0'];
 const OPTIONS = { ingress: '--ingress', egress: '--allow' };
 
@@ -104,7 +105,8 @@ export function planEgress(
     warnings.push(
       `the secret ${name} allows every request to ${secretNames(names).join(', ')}, also changes; a rule or preset for these replaces that`,
     );
-  for (const item of localhost.length > 0 ? given.filter(isHostItem) : [])
+  const isRelayed = (item: string): boolean => localhost.includes(Number(splitItem(item).port));
+  for (const item of localhost.length > 0 ? given.filter((each) => isHostItem(each) && !isRelayed(each)) : [])
     warnings.push(
       `with a port of localhost, ${DOCKER_HOST} leads only to these ports: write localhost:PORT in place of ${item}`,
     );
@@ -158,7 +160,9 @@ function withLocalhost(given: readonly string[]): { items: string[]; localhost: 
     isLocalhostItem(item) || (isUsed && isDockerHostItem(item)) ? localhostPort(item) : undefined,
   );
   return {
-    items: given.map((item, at) => (ports[at] === undefined ? item : `host:${ports[at]}/tcp`)),
+    items: given.map((item, at) =>
+      ports[at] === undefined ? item : `host:${ports[at]}/tcp ${splitItem(item).request}`.trimEnd(),
+    ),
     localhost: [...new Set(ports.flatMap((port) => port ?? []))],
   };
 }
@@ -168,14 +172,19 @@ function localhostPort(item: string): number {
   const [entry] = parsed(item).toPorts ?? [];
   const tcp = entry?.ports.find(({ protocol }) => protocol === 'TCP');
   const isSingle = tcp !== undefined && tcp.port !== '0' && tcp.endPort === undefined;
-  if (isSingle && entry?.rules === undefined) return Number(tcp.port);
+  if (isSingle && entry?.rules?.kafka === undefined) return Number(tcp.port);
   throw new UserError(
     'POLICY_LABEL_INVALID',
-    `--allow ${JSON.stringify(item)}: localhost takes one TCP port, and no request`,
+    `--allow ${JSON.stringify(item)}: localhost takes one TCP port, and only requests of HTTP`,
     {
       hint: 'write --allow localhost:11434',
     },
   );
+}
+
+/** Returns the first entry of a value of `weir.egress` that restricts the requests to one of these ports of localhost. */
+export function findLocalhostRequest(egress: string, localhost: readonly number[]): string | undefined {
+  return splitItems(egress).find((item) => localhost.some((port) => item.startsWith(`host:${port}/tcp `)));
 }
 
 /** Whether the peer of a valid entry is `localhost` or its address. */
@@ -205,16 +214,11 @@ export function planDenials(
     checkDenials(entry ?? '', () => place);
     return entry ?? [];
   });
-  const text = joinItems([
-    ...deny
-      .flatMap(splitItems)
-      .map((item) => (hasLocalhostName(item) ? `host${item.slice(LOCALHOST.length)}` : item)),
-    ...ofFiles,
-  ]);
+  const text = joinItems([...deny.flatMap(splitItems).map(deniedAtHost), ...ofFiles]);
   checkDenials(text, () => '--deny');
   const rules = parts.policyLabels.rulesOf(denyLabels({ [DENY_KEY]: text }));
   for (const port of localhost) checkRelayedPort(port, rules);
-  const hasNames = rules.some(({ denies }) => denies);
+  const hasNames = rules.some(({ denies }) => denies && !denies.site.isHost);
   const wide = hasNames ? splitItems(egress).find(allowsEveryAddress) : undefined;
   if (wide === undefined) return text;
   throw new UserError(
@@ -226,8 +230,15 @@ export function planDenials(
   );
 }
 
-/** Throws UserError POLICY_LABEL_INVALID if requests are denied on a port of localhost, whose relay bypasses the proxy. */
+/** Replaces localhost by `host` in an entry of `--deny`, and also its address in an entry with a request. */
+function deniedAtHost(item: string): string {
+  if (hasLocalhostName(item)) return `host${item.slice(LOCALHOST.length)}`;
+  return item.replace(/^(127\.0\.0\.1|\[::1\])(?=:\S+\s+\S)/, 'host');
+}
+
+/** Throws UserError POLICY_LABEL_INVALID if requests are denied on a port of TLS at localhost, where the proxy checks only HTTP. */
 function checkRelayedPort(port: number, rules: readonly Rule[]): void {
+  if (!TLS_PORTS.includes(port)) return;
   for (const { site, ports } of rules.filter(holdsAtHosts).flatMap(({ denies }) => denies ?? []))
     if (sharesTcpPort(ports, [{ port: String(port), protocol: 'TCP' }]))
       throw new UserError(

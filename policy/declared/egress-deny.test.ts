@@ -278,6 +278,36 @@ test('a denied name holds at the hosts and at a container that serves it under a
     }
 });
 
+test('a denied request to the host holds there under any name, and at no other peer', () => {
+  const [host, web] = [
+    { id: RESERVED.host, labels: ['reserved:host'] },
+    { id: 300, labels: ['container:app=web'] },
+  ];
+  for (const [entry, port] of [
+    ['host:80 POST /a', 80],
+    ['host.docker.internal:3000 /a tool x', 3000],
+  ] as const) {
+    const { requests } = new Container([`weir:egress-deny=${entry}`]).resolve(web);
+    const passes = (peer: typeof web, method: string): boolean => {
+      const filter = decideFilter(requests, {
+        direction: 'egress',
+        peer,
+        sameNetwork: false,
+        protocol: 6,
+        port,
+      });
+      const body = { kind: 'mcp' as const, operations: ['tool x'] };
+      const request = { kind: 'http' as const, method, path: '/a', headers: [], host: '[::1]', body };
+      return !filter || decideRequest(filter, request).isAllowed;
+    };
+    assert.deepEqual(
+      [passes(host, 'POST'), passes(host, 'GET'), passes(web, 'POST')],
+      [false, true, true],
+      entry,
+    );
+  }
+});
+
 test('a denial on a port for TLS refuses plain HTTP at the addresses of its name, and nowhere else', () => {
   for (const port of [443, 8443])
     for (const request of [' /a tool x', ' PUT', '']) {

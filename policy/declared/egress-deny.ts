@@ -162,12 +162,31 @@ function parseDenial(text: string, stack?: string): Denial {
   rejectMistake(text);
   const { name, ...item } = withBothMeanings(parseItem(text, stack));
   const [portRule] = item.toPorts ?? [];
-  if (name === undefined && portRule?.rules)
-    throw invalidItem('only requests to a DNS name can be denied', 'write the peer and its port alone');
+  if (name === undefined && portRule?.rules) return hostRequestDenial(text, item.entity, portRule);
   const mistake = ruleMistake(text);
   if (mistake !== undefined) throw invalidItem(mistake.message, mistake.hint);
   if (name === undefined) return { egressDeny: [egressItem(item)] };
   return portRule?.rules ? requestDenial(text, name, portRule) : nameDenial(text, name, item.toPorts);
+}
+
+/** Whether an entry is for the host, and for no port of TLS, inside which the proxy sees only requests to DNS names. */
+function isPlainPortOfHost(entity: string | undefined, { ports }: PortRule): boolean {
+  return (
+    entity === 'host' &&
+    !sharesTcpPort(
+      ports,
+      WEB.filter(({ port }) => port !== HTTP.port),
+    )
+  );
+}
+
+/** Denies some HTTP requests to a port of this host. Throws UserError POLICY_LABEL_INVALID for another peer. */
+function hostRequestDenial(text: string, entity: string | undefined, portRule: PortRule): Denial {
+  if (!isPlainPortOfHost(entity, portRule))
+    throw invalidItem('only requests to a DNS name can be denied', 'write the peer and its port alone');
+  const { site, ...rest } = requestDenial(text, { matchName: 'host.docker.internal' }, portRule).denies!;
+  const quic = egressItem({ entity: 'host', toPorts: [{ ports: quicPorts(portRule.ports) }] });
+  return { egressDeny: [quic], denies: { ...rest, site: { ...site, isHost: true } } };
 }
 
 /** Denies some HTTP requests to a name. The proxy checks for them (`denies`), and the datapath drops QUIC (`egressDeny`). */

@@ -108,6 +108,16 @@ function deniedPorts({ rule: { denies } }: CompiledRule): PortSet[] {
   return distinct([...sets, ...tls.filter((set) => covers(sets, set))]);
 }
 
+/** Makes the denials for the host hold whatever the header Host says, because the host answers to many names. */
+function withAnyNameOfHost(filter: RequestFilter | undefined): RequestFilter | undefined {
+  if (filter?.kind !== 'http' || !filter.denied?.some(({ match }) => match.isHost)) return filter;
+  const denied = filter.denied.map(({ rule, match }) => ({
+    rule,
+    match: match.isHost ? { ...match, anyHost: true as const } : match,
+  }));
+  return { ...filter, denied };
+}
+
 /** Whether the secret of a rule has destinations. A secret that this host lacks has none. */
 function hasNames({ rule }: CompiledRule): boolean {
   return (rule.secret?.names ?? []).length > 0;
@@ -226,6 +236,7 @@ class Allows {
   #addDenial(rule: CompiledRule, subject: Subject): void {
     const { site, isWhole } = rule.rule.denies!;
     const allow = { ...allowSource(rule), ports: deniedPorts(rule), requests: undefined, names: [] };
+    if (site.isHost) return this.#add({ ...allow, denied: site }, [RESERVED.host]);
     const hosts = holdsAtHosts(rule.rule) ? [RESERVED.host, RESERVED['remote-node']] : [];
     this.#add({ ...allow, denied: site }, [isForPublicServers(rule.rule) ? PEER_WORLD : PEER_ANY]);
     if (isWhole) return; // The name does not resolve.
@@ -274,7 +285,7 @@ class Allows {
       const secretPort = ofSecret?.ports[0]?.port ?? SECRET_PORT;
       const label = { ...this.#secrets, ...(secretPort !== SECRET_PORT && { secretPort }) };
       const all = withDenials(ofSecret === undefined ? filter : withSecrets(filter, label), denials, port);
-      const whole = withoutUnsafeNoSni(all);
+      const whole = withoutUnsafeNoSni(withAnyNameOfHost(all));
       const isLearning = whole?.kind === 'tls' && named.some((allow) => allow.isLearning);
       this.#filters.set(key, isLearning ? { ...whole, isLearning } : whole);
     }

@@ -32,7 +32,8 @@ async function start(context: TestContext) {
   const relays = new LocalhostRelays({
     endpoints: { sandboxes: () => containers },
     runtime: { namespaceOf: (name) => (name === 'box' ? sandbox.namespace : undefined) },
-    isAllowed: () => true,
+    findRoute: () => 'direct',
+    loopbackProxy: undefined,
     onRelayed: () => {},
   });
   context.after(async () => {

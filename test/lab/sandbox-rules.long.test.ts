@@ -166,6 +166,31 @@ lab.test(
   },
 );
 
+lab.test('rules on requests and tools hold for a port of localhost, and their advice works', async (host) => {
+  const seen: string[] = [];
+  const server = createServer((request, response) => {
+    seen.push(`${request.method} ${request.headers.host} ${request.socket.remoteAddress}`);
+    response.end();
+  }).listen({ fd: inside(host.machine, () => openServer('127.0.0.1', 6404, 'TCP')) });
+  const script = `call() { status --json '{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"'$2'"}}' $1:6404/mcp; }
+    call localhost search; call localhost drop; call host.docker.internal drop; status -X DELETE -H 'Host: a' 127.0.0.1:6404/a`;
+  const entry = ['--allow', 'localhost:6404 /mcp tool search'];
+  const listed = await runSandbox(host, entry, shell(script));
+  const arrivedFirst = seen.splice(0);
+  const [, advice = ''] = /--allow '(.* tool drop)'/.exec(listed.stderr) ?? [];
+  const advised = await runSandbox(host, [...entry, '--allow', advice], shell(script));
+  const denials = ['--deny', 'localhost:6404 /mcp tool drop', '--deny', 'localhost:6404 DELETE /a'];
+  const denied = await runSandbox(host, ['--allow', 'localhost:6404', ...denials], shell(script));
+  server.close().closeAllConnections();
+  assert.deepEqual(
+    [listed.stdout, advised.stdout, denied.stdout],
+    ['200 403 403 403 ', '200 200 200 403 ', '200 403 403 403 '],
+    listed.stderr + advised.stderr + denied.stderr,
+  );
+  assert.deepEqual(arrivedFirst, ['POST localhost:6404 127.0.0.1']);
+  assert.match(denied.stderr, /it matches --deny 'host:6404 \/mcp tool drop'/);
+});
+
 lab.test('following the advice of the reports ends with a run in which nothing is denied', async (host) => {
   const server = createServer((_, response) => response.end()).listen({
     fd: inside(host.machine, () => openServer('0.0.0.0', 6403, 'TCP')),

@@ -16,7 +16,7 @@
 import { SLOTS } from '../engine.ts';
 import { connectionLimits, HELLO_MS, MAX_HEADERS } from '../limits.ts';
 import { SHARED } from '../process.ts';
-import { DRAIN, DRAIN_RULES, IS_DRAINED, unansweredRules } from './answers-config.ts';
+import { DRAIN, DRAIN_RULES, IS_DRAINED, listenerSocket, unansweredRules } from './answers-config.ts';
 import { againRules, CHECK_SERVERS, IS_DETOUR } from './body-config.ts';
 import { UNREAD } from './branch.ts';
 import { note } from './causes.ts';
@@ -25,6 +25,7 @@ import { checkSections } from './check-config.ts';
 import { OFFSET_LINE } from './combine.ts';
 import { isAtLeast } from './find.ts';
 import { NAMES_MAP } from './interception-maps.ts';
+import { IS_LOOPBACK, LOOPBACK, LOOPBACK_SERVERS, relayedListener } from './loopback-config.ts';
 import { ACTION, type HaproxyKind, MAP_COUNTS, mapName, OTHER_PROTOCOL, SLOTS_MAP } from './maps.ts';
 import { logFormat, RING } from './records.ts';
 import { GETS_REFUSAL, REFUSAL, REFUSAL_SERVER } from './refusal-config.ts';
@@ -146,6 +147,7 @@ backend tcp
 ${section('backend detour', ['option http-no-delay', ...CHECK_SERVERS])}
 ${section(`backend ${REFUSAL}`, REFUSAL_SERVER)}
 ${section(`listen ${DRAIN}`, DRAIN_RULES)}
+${httpBackend(LOOPBACK, options, LOOPBACK_SERVERS)}
 ${httpBackend('h1', options, ['server original 0.0.0.0 proto h1'])}
 ${httpBackend('h2', options, ['server original 0.0.0.0 proto h2'])}
 ${httpBackend('patient', options, ['no option abortonclose', 'server original 0.0.0.0 proto h1'])}`;
@@ -184,7 +186,8 @@ function httpRules(map: string, threads: string): string[] {
     ...HTTP_FRONTEND,
     'option http-ignore-probes',
     'tcp-request session set-var(sess.slot) so_name',
-    // A request that returns from the check of its body has its slot's number in the header of the PROXY protocol.
+    `bind ${listenerSocket(relayedListener(map))} name relayed mode 600 accept-proxy ${threads}`,
+    // A request from the agent, or from the check of its body, has its slot's number in the header of the PROXY protocol.
     'tcp-request session set-var(sess.slot) fc_pp_unique_id',
     ...againRules(map, threads),
     keyRule(`var(sess.slot),${SLOT_RULES}`),
@@ -193,6 +196,7 @@ function httpRules(map: string, threads: string): string[] {
     `use_backend detour if ${IS_DETOUR}`,
     `use_backend ${REFUSAL} if ${GETS_REFUSAL}`,
     `use_backend ${DRAIN} if ${IS_DRAINED}`,
+    `use_backend ${LOOPBACK} if ${IS_LOOPBACK}`,
     USE_ORIGIN,
     'use_backend h2 if { fc_http_major eq 2 }',
     // Scripts that use nc close their sending side, and still expect the response. For other clients, closing cancels the

@@ -33,6 +33,7 @@ import {
 import { changeLookups, singleChange } from './changes-config.ts';
 import { OFFSET_LINE } from './combine.ts';
 import { BEFORE_ENTRY } from './denials.ts';
+import { IS_LOOPBACK } from './loopback-config.ts';
 import { ACTION, MAX_LAYERS } from './maps.ts';
 import { KEEP_ENDS } from './records.ts';
 import { GETS_REFUSAL, protocolRules, refusalRules } from './refusal-config.ts';
@@ -246,6 +247,8 @@ export function denialTexts(isInsideTls: boolean): string[] {
     set('path', String.raw`url,regsub("^[a-z]+://[^/?]*",,i),regsub("[?\\x23].*",),${shown(MAX_PATH)}`),
     `http-request set-var(txn.entry) var(txn.result),field(2,${BEFORE_ENTRY}),ub64dec if ${BY_EGRESS} { var(txn.result) -m sub ${BEFORE_ENTRY} }`,
     format('denied', '%[var(txn.verb)] %[var(txn.peer)]:%[dst_port]%[var(txn.path)]', BY_EGRESS),
+    // Of the names for the host's loopback device, only this one works in a label, in `weir run` and in `weir allow`.
+    `${set('peer', 'str(host.docker.internal)')} ${IS_LOOPBACK}`,
     format('parts', '%[var(txn.verb)] %[var(txn.peer)] %[var(txn.path)]', `${mayHelp} ${isWhole}`),
     // The path of an entry is a pattern, so these characters get a backslash.
     String.raw`http-request set-var(txn.path) 'var(txn.path),regsub("[.+()]","\\x5c\\0",g)' if ${HAS_REQUEST}`,

@@ -54,6 +54,8 @@ export interface RequestSets {
   pairs(): SetPair[];
   /** Returns the sets of a subject. */
   setsOf(subject: number): number[];
+  /** Returns the set for a subject's connections to a port of a peer that is not on its network, or 0. */
+  egressSet(subject: number, peer: number, port: number): number;
   /** Drops a released set, so that its connections are reset. Ignores other numbers. */
   forget(set: number): void;
 }
@@ -127,6 +129,11 @@ export class RequestMap implements RequestSets, PeerTable {
     return tableEntries(this.#table, subject).flatMap(({ far, near }) =>
       [far, near].filter((set) => set !== 0),
     );
+  }
+
+  egressSet(subject: number, peer: number, port: number): number {
+    const key = { direction: 'egress', peer, port, portBits: 16 } as const;
+    return valueAt(this.#table, { subject, key, distance: 'far' }) ?? 0;
   }
 
   forget(set: number): void {
