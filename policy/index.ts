@@ -255,3 +255,4 @@ export {
 } from './requests/operations.ts';
 export { LEARN_ITEM } from './declared/implied-rules.ts';
 export { findBridgePath } from './verdict/bridge-path.ts';
+export { REPOSITORY_API } from './advice/forges.ts';

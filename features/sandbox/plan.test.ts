@@ -32,6 +32,7 @@ const CONFIG = {
   policyMode: 'default',
   scope: 'local',
   upstreamProxy: undefined,
+  proxyEngine: 'haproxy',
   runDir: '/run/weir',
 } as const;
 const SANDBOX = { 'weir.inspect': 'all', 'weir.deny-response': 'icmp', 'weir.only-labels': 'true' };
@@ -91,15 +92,16 @@ test('a wrong rule is refused with the option or the line that has it', async ()
     [{ allow: ['[::]/0:443'], deny: ['a.example'] }, /^with --allow \[::\]\/0:443, a program can reach/],
     [{ allow: ['0.0.0.0/0', '@npm'], deny: ['a.example'] }, /^with --allow 0.0.0.0\/0, a program can reach/],
     [
-      { allow: ['localhost:3000'], deny: ['a.example:3000 /a tool x'] },
-      /cannot be checked on localhost:3000/,
+      { allow: ['localhost:8443'], deny: ['a.example:8443 /a tool x'] },
+      /cannot be checked on localhost:8443/,
     ],
     [{ deny: ['fd00::1'] }, /^--deny/],
     [{ allow: ['localhost/tcp'] }, /localhost takes one TCP port/],
     [{ allow: ['127.0.0.1:53/udp'] }, /localhost takes one TCP port/],
     [{ allow: ['[::1]:80-81'] }, /localhost takes one TCP port/],
     [{ allow: ['localhost'] }, /localhost takes one TCP port/],
-    [{ allow: ['localhost:80 GET /a:80'] }, /localhost takes one TCP port/],
+    [{ allow: ['localhost:9092 produce a'] }, /only requests of HTTP/],
+    [{ deny: ['localhost:8443 /mcp tool a'] }, /only requests to a DNS name/],
     [{ allow: Array.from({ length: 17 }, (_, at) => `localhost:${at + 1}`) }, /more than 16 ports/],
   ];
   for (const [spec, message] of cases)
@@ -159,6 +161,30 @@ test("ports of localhost lead to the host's loopback device, and then Docker's n
   assert.deepEqual(await summary('localhost:81', 'host.docker.internal.example:80'), [
     ...['host:81/tcp, host.docker.internal.example:80', '81', ['host.docker.internal:127.0.0.1'], []],
   ]);
+});
+
+test('requests to a port of localhost can be allowed and denied, but not with Envoy', async () => {
+  const allow = ['localhost:81 /mcp tool a|b', 'host.docker.internal:82 GET'];
+  const { labels } = await plan({
+    allow: [...allow, 'world'],
+    deny: ['localhost:81 /mcp tool b', '127.0.0.1:82 GET /a'],
+  });
+  assert.deepEqual(
+    [labels['weir.egress'], labels['weir.egress-deny'], labels['weir.localhost']],
+    ['host:81/tcp /mcp tool a|b, host:82/tcp GET, world', 'host:81 /mcp tool b, host:82 GET /a', '81,82'],
+  );
+  assert.deepEqual((await plan({ allow: [...allow, 'host:81 /mcp tool c'] })).warnings, []);
+  const envoy = { config: { ...CONFIG, proxyEngine: 'envoy' } } as const;
+  await plan({ allow: ['localhost:81'] }, envoy);
+  await assert.rejects(plan({ allow }, envoy), /envoy does not support rules on requests to localhost/);
+});
+
+test('with both recipes for npm, its settings have a placeholder for each registry', () => {
+  const [npm, github] = ['npmrc', 'github.npmrc'].map((file) => ({
+    name: file,
+    variables: [`NPM_CONFIG_GLOBALCONFIG=${TRUST_TARGET}/${file}`],
+  }));
+  assert.deepEqual(secretPlaceholders([npm!, github!]), { NPM_CONFIG_GLOBALCONFIG: `${TRUST_TARGET}/npmrc` });
 });
 
 test('the label weir.localhost has only numbers of ports', () => {

@@ -71,6 +71,8 @@ test('a denial has no item for a request that an item cannot spell or allow', as
   const paths = ["/a'b", '/$(id)', '/a,b', '/a/../b', '/%2E%2e/b', '/a%zz', '/<b>%[src]', '/a\\b'];
   for (const path of paths)
     assert.deepEqual(await linesOf(`GET ${path}`), explained(`GET api.test:${PORT}${path}`));
+  for (const change of ['PATCH /repos/a/b/pulls/7', 'POST /api/v4/projects/1/issues/7/notes'])
+    assert.deepEqual(await linesOf(change), explained(change.replace(' ', ` api.test:${PORT}`)));
   for (const host of ['all', 'world', '10.2.0.2', "a'b", '*.test', '-a'])
     assert.deepEqual(await linesOf('GET /a', `Host: ${host}`), explained(`GET ${host}:${PORT}/a`));
   assert.deepEqual(await linesOf('GET /é'), explained(`GET api.test:${PORT}/??`));

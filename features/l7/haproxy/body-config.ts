@@ -17,7 +17,7 @@
  * `hasOnly` and `hasNone` build the patterns that test this line. The line before it, such as `(not) mcp`, has the
  * kinds of body that the checker has ruled out (`isRuledOut`).
  */
-import { literalToPcre, type Operations, STREAM_TYPES } from '../../../policy/index.ts';
+import { literalToPcre, type Operations, REPOSITORY_API, STREAM_TYPES } from '../../../policy/index.ts';
 import { operationToken, PROBLEM } from '../checker/body-text.ts';
 import { listenerSocket } from './answers-config.ts';
 
@@ -35,13 +35,28 @@ export const BODY = 'txn.checker.body';
 export const WORDS = 'txn.checker.words';
 /** The variable with the kinds that the body certainly is not, separated by spaces. */
 export const RULED_OUT = 'txn.checker.not';
+/** The variable that the checker sets in each answer. */
+export const ANSWERED = 'txn.checker.answered';
+/** The condition that the checker has answered for this request. */
+export const IS_ANSWERED = `{ var(${ANSWERED}) -m found }`;
+/**
+ * The key prefix for the lookup of the operations that the client's rules allow at a request's path. The result has
+ * them as in an entry, in base64url.
+ */
+export const LISTS_ALLOWED = 'w';
 /** The name of the section that calls the checker, and of that section's socket. */
 export const CHECK = 'check';
 /**
  * The headers that carry data on the detour. Towards the section `CHECK`, `check` has `PURPOSE/FRONTEND`. On the
- * return, `check` has the value of `BODY`, `words` that of `WORDS`, and `not` that of `RULED_OUT`.
+ * return, `check` has the value of `BODY`, `words` that of `WORDS`, `not` that of `RULED_OUT`, and `answered` that of
+ * `ANSWERED`.
  */
-export const HEADERS = { check: 'weir-check', words: 'weir-words', not: 'weir-not' };
+export const HEADERS = {
+  check: 'weir-check',
+  words: 'weir-words',
+  not: 'weir-not',
+  answered: 'weir-answered',
+};
 /** The delimiter around the values of `HEADERS`, which would otherwise lose their leading and trailing spaces. */
 export const FENCE = '|';
 /** The options of the `server` lines that lead to the internal listeners of the detour. */
@@ -78,6 +93,8 @@ const IS_STREAM = `{ req.fhdr(content-type) -m beg ${STREAM_TYPES.join(' ')} }`;
 const NO_ANSWER = `${PROBLEM}the checker of request bodies did not answer; see weir status`;
 /** The condition for the paths of GraphQL and git push, where allowing the path alone would allow every operation. */
 const IS_GENERAL = "{ path -m reg '/(graphql/?|git-receive-pack)$' }";
+/** The condition for a change through the API of GitHub or GitLab, where the body decides whether it approves or closes. */
+export const CHANGES_REPOSITORY = `{ method POST PUT PATCH } { path,url_dec -m reg -i '${REPOSITORY_API.source}' }`;
 
 /** Returns the socket at which the requests of a frontend return from the detour. */
 export function againSocket(frontend: string): string {
@@ -97,6 +114,7 @@ export function againRules(frontend: string, threads: string): string[] {
     read(BODY, HEADERS.check),
     read(WORDS, HEADERS.words),
     read(RULED_OUT, HEADERS.not),
+    read(ANSWERED, HEADERS.answered),
     ...Object.values(HEADERS).map((header) => `http-request del-header ${header} if ${IS_BACK}`),
   ];
 }
@@ -130,7 +148,7 @@ export function bodyCheck(frontend: string): string[] {
 }
 
 /**
- * Returns the rules that send a POST to the checker although it is already denied. Its record for `weir observe`, and
+ * Returns the rules that send a POST, or a change of a repository, to the checker although it is already denied. Its record for `weir observe`, and
  * the entry of `weir.egress` that the 403 response suggests, can then name its operations. Except for a push or
  * GraphQL, only the part of the body that arrives promptly is examined.
  */
@@ -138,7 +156,7 @@ export function lateBodyCheck(frontend: string, isDenied: string): string[] {
   const isDue = `${isDenied} METH_POST !${IS_STREAM}`;
   return [
     `http-request set-var(txn.purpose) str(body) if ${isDue} ${IS_GENERAL}`,
-    ...detour(frontend, isDue),
+    ...detour(frontend, `${isDue} !${IS_BACK} || ${isDenied} ${CHANGES_REPOSITORY} !${IS_STREAM}`),
   ];
 }
 

@@ -85,11 +85,19 @@ export function destinationName(flow: api.Flow): string {
 }
 
 /**
- * Whether a flow is a connection that the agent has relayed to the host's loopback device, for the label
+ * Whether a flow is a connection or a request that weir has relayed to the host's loopback device, for the label
  * `weir.localhost`.
  */
 export function isToLocalhost({ type, verdict, destination }: api.Flow): boolean {
-  return type === 'policy-verdict' && verdict === 'allowed' && destination.ip === '127.0.0.1';
+  const isRelayed = type === 'l7' || (type === 'policy-verdict' && verdict === 'allowed');
+  return isRelayed && ['127.0.0.1', '::1'].includes(destination.ip);
+}
+
+/** Returns how to get the key for a site that answers nothing without one, unless the flow's request has got a secret. */
+export function missingKey(name: string, { request }: api.Flow): string | undefined {
+  if (name !== 'npm.pkg.github.com' || (request?.kind === 'http' && request.secrets?.length))
+    return undefined;
+  return "it needs a token with read:packages: run sudo weir secret set github-npm --for @github-npm, then add --secret github-npm --allow 'pkg-npm.githubusercontent.com:443 GET|HEAD'";
 }
 
 /** Describes a denied flow and what would allow it. Returns undefined for any other flow. */
@@ -98,7 +106,8 @@ export function describeDenial(flow: api.Flow): Denial | undefined {
   const isDropped = verdict === 'dropped' && DENIAL_REASONS.has(reasonCode) && ctState !== 'reply';
   if (type === 'l7' ? verdict !== 'denied' : !isDropped) return undefined;
   const attempt = type === 'l7' ? describeRequest(flow) : describePacket(flow);
-  return { ...attempt, ...findRemedy(flow), ...(hint !== undefined && { hint: clip(hint, MAX_HINT) }) };
+  const text = hint ?? missingKey(attempt.name, flow);
+  return { ...attempt, ...findRemedy(flow), ...(text !== undefined && { hint: clip(text, MAX_HINT) }) };
 }
 
 function describePacket(flow: api.Flow): Denial {

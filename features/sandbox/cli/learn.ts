@@ -234,6 +234,7 @@ export class Learner {
 
 /** Returns the egress entry that allows a flow; undefined if none can. */
 function entryFor(flow: api.Flow): string | undefined {
-  if (isToLocalhost(flow)) return `localhost:${flow.destination.port}`;
-  return findAllowance(flow, 'egress', nameSelector).item;
+  if (isToLocalhost(flow) && flow.type !== 'l7') return `localhost:${flow.destination.port}`;
+  const { item } = findAllowance(flow, 'egress', nameSelector);
+  return isToLocalhost(flow) ? item?.replace(/^host:/, 'localhost:') : item;
 }

@@ -13,7 +13,14 @@
 // past the index: loading the index would delay `weir run`
 import { REASON_PASSED, REASON_UNTRUSTED } from '../../../base/core/drop-reasons.ts';
 import type { api } from '../../../base/core/index.ts';
-import { type Denial, describeDenial, destinationName, describeRequest, isOtherProtocol } from './denial.ts';
+import {
+  type Denial,
+  describeDenial,
+  destinationName,
+  describeRequest,
+  isOtherProtocol,
+  missingKey,
+} from './denial.ts';
 import { Lookups } from './lookups.ts';
 
 export interface Reached {
@@ -58,6 +65,7 @@ const MAX_CONNECTIONS = 4_096;
 /** Queries for one name within this time count as one lookup. A resolver queries A and AAAA, and repeats both at once. */
 const SAME_LOOKUP_MS = 1_000;
 const DNS_PORT = 53;
+const UNAUTHORIZED = 401;
 const NO_ANSWER = 'the server has refused the connection, or has not answered';
 const NO_REQUEST = 'a spare connection or a check of the port, which has reached only the proxy';
 /** The limit of source addresses. A container has an address of each family on each of its networks. */
@@ -166,11 +174,19 @@ export class Tally {
     // An allowed request with another reason than "passed" did not get through to its server, and counts as failed.
     if (flow.verdict === 'allowed' && reason !== REASON_PASSED && !isOtherProtocol(flow))
       return this.#addFailure(flow);
+    this.#noteMissingKey(flow);
     const entry = this.#findEntry(flowSite(flow));
     if (entry === undefined) return;
     if (this.#open.delete(socketPair(flow))) entry.connections++;
     if (request?.kind !== 'tls') entry.requests++;
     entry.secrets = [...new Set([...entry.secrets, ...(http?.secrets ?? [])])];
+  }
+
+  #noteMissingKey(flow: api.Flow): void {
+    if (flow.request?.kind !== 'http' || flow.request.status !== UNAUTHORIZED) return;
+    const { name, port = 0 } = flowSite(flow);
+    const reason = missingKey(name, flow);
+    if (reason !== undefined) this.#count(this.#failed, { kind: 'connection', name, port, reason });
   }
 
   #addFailure(flow: api.Flow): void {

@@ -35,8 +35,12 @@ const ADD = `add() {
 /** Not every distribution has the commands of GitHub and GitLab. */
 const ADD_TOOLS = `${ADD}\nadd git || exit 1; add gh github-cli; add glab; true`;
 
+/** npm 12 runs the scripts only of the packages that are named, and some agents install their program with one. */
 function addAgent(program: string, name: string): string {
-  return `${ADD}\ncommand -v ${program} || { add npm && npm install --global --engine-strict ${name} && npm cache clean --force; }`;
+  return `${ADD}
+command -v ${program} && exit
+add npm && npm_config_allow_scripts=${name} npm install --global --engine-strict ${name} || exit 1
+HOME=/tmp/first ${program} --version && rm -rf /tmp/first "$(npm config get cache)"`;
 }
 
 function addAccount(): string {
