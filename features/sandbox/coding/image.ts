@@ -33,7 +33,7 @@ const ADD = `add() {
   fi
 }`;
 /** Not every distribution has the commands of GitHub and GitLab. */
-const ADD_TOOLS = `${ADD}\nadd git || exit 1; add gh github-cli; add glab; true`;
+const ADD_TOOLS = `${ADD}\nadd git || exit 1; add glab; add gh github-cli || echo 'weir: warning: this base has no gh, which opens pull requests'`;
 
 /** npm 12 runs the scripts only of the packages that are named, and some agents install their program with one. */
 function addAgent(program: string, name: string): string {

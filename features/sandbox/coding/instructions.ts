@@ -13,7 +13,7 @@ const PUSHED = /^[^#\n]*?(?:@git(?:hub|lab)-\w+ +\S+| push) +([^\s,]+)/gm;
 
 function block(lines: readonly string[]): string {
   return lines
-    .flatMap((text) => text.trim().split('\n'))
+    .flatMap((text) => text.match(/\S.*/g) ?? [])
     .map((line) => `    ${line}`)
     .join('\n');
 }
