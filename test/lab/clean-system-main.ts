@@ -98,7 +98,7 @@ assert.deepEqual(
     removedPackages: packages.filter((name) => !installed.includes(name)),
     newServices: (await lines(SERVICES)).filter((name) => !services.includes(name) && !EXPECTED.test(name)),
     listeners: await lines('ss -Hlntup | grep -v containerd || true'),
-    commands: await lines('command -v node; find /usr/sbin /usr/local/bin -name weir'),
+    commands: await lines('command -v node || true; find /usr/sbin /usr/local/bin -name weir'),
     containers: await lines('docker ps -aq'),
     filesOfRoot: await lines('find /home/user -user root -prune'),
   },

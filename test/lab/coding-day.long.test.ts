@@ -22,7 +22,6 @@ const PROGRAMS = {
   opencode: `${peer('opencode')}/node_modules/opencode-linux-x64/bin/opencode`,
   node: process.execPath,
   gh: `${peer('clients')}/bin/gh`,
-  git: '/usr/bin/git',
 };
 const FOLDERS = [
   MODULES,
@@ -49,7 +48,7 @@ const OPTIONS = [
   ],
 ].join(' ');
 const WORK = `git switch -qc agent/fix && echo new >file && git add . && git commit -qm fix && git push -q &&
-  gh pr create --title fix --body text --label bug; git push origin HEAD:main`;
+  gh pr create --title fix --body text --label bug; git push -f origin HEAD:main`;
 
 let me: Developer;
 let count = 0;
@@ -58,7 +57,16 @@ async function prepare(host: LabHost): Promise<Developer> {
   const scripts = Object.entries(PROGRAMS).map(
     ([name, path]) => `printf '#!/bin/sh\\nexec ${path} "$@"' >/bin/${name}; chmod +x /bin/${name}`,
   );
-  await host.docker('run', '--name', 'base', 'lab', 'sh', '-ec', `${scripts.join('\n')}\nchmod 1777 /tmp`);
+  await host.image('with-git', ['git']);
+  await host.docker(
+    'run',
+    '--name',
+    'base',
+    'with-git',
+    'sh',
+    '-ec',
+    `${scripts.join('\n')}\nchmod 1777 /tmp`,
+  );
   await host.docker('commit', 'base', 'programs');
   await setSecret(host, 'github', KEY, '--for', '@github');
   for (const name of ['anthropic', 'openai', 'gemini']) await setSecret(host, name, KEY, '--for', `@${name}`);
@@ -160,6 +168,7 @@ for (const [agent, prompt, model, ready] of WORKERS)
     async (host) => {
       const { repository, changes, prompts } = await serve(host, model);
       const output = await me.run(`weir sandbox ${agent} ${OPTIONS} -- ${prompt}`);
+      assert.match(output, /denied\n.*\(push main\)/);
       assert.match(output, /new commits in weir\/agent\/fix/, output + prompts.at(-1)?.slice(-3000));
       assert.deepEqual(
         [repository.refs, changes[0]],

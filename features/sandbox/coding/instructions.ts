@@ -11,11 +11,9 @@ export interface Situation {
 /** Matches the branches in the argument of a preset for GitHub or GitLab, and after the operation `push`. */
 const PUSHED = /^[^#\n]*?(?:@git(?:hub|lab)-\w+ +\S+| push) +([^\s,]+)/gm;
 
-function block(lines: readonly string[]): string {
-  return lines
-    .flatMap((text) => text.match(/\S.*/g) ?? [])
-    .map((line) => `    ${line}`)
-    .join('\n');
+/** Returns a fenced block. Elsewhere, some coding agents take `@npm` for the name of a file to include. */
+function block(texts: readonly string[]): string {
+  return ['```', ...texts.flatMap((text) => text.match(/\S.*/g) ?? []), '```'].join('\n');
 }
 
 function aboutBranches(allowed: readonly string[]): string {

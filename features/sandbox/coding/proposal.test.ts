@@ -46,7 +46,7 @@ test('rules come from the remote and from the names of files, which stay comment
 test('the coding agent is told the branches of presets and of rules, but none from a comment', () => {
   const allowed = ['# push main', '@github-pr a/b agent/*', 'a.example:443 POST /a push fix/*|wip'];
   const text = instructionsFor({ name: 'shop', isInPlace: false, allowed, denied: ['b.example'] });
-  assert.match(text, /match `agent\/\*`, `fix\/\*`, `wip`\.[^]*denies these:\n\n {4}b.example/);
+  assert.match(text, /match `agent\/\*`, `fix\/\*`, `wip`\.[^]*denies these:\n\n```\nb.example/);
 });
 
 test('the command knows each file of a coding agent, and each has an image of its own', () => {
