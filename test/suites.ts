@@ -325,7 +325,7 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
     name: 'clients of MCP',
     files: 'mcp-clients',
     peers: 'mcp-sdk',
-    concerns: 'features/l7/checker features/l7/loopback features/sandbox/localhost',
+    concerns: 'features/l7/checker features/l7/loopback.ts features/sandbox/localhost.ts',
   },
   {
     name: 'clients of presets',
