@@ -1,5 +1,6 @@
 /** `weir sandbox` with the vendors' own clients, git and gh, as a user with the ID 1000 and against stand-ins. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import type { IncomingMessage } from 'node:http';
 import { dirname, join } from 'node:path';
 import { peer } from '../support/peers.ts';
@@ -21,7 +22,6 @@ const PROGRAMS = {
   copilot: `${peer('copilot')}/node_modules/@github/copilot-linux-x64/copilot`,
   opencode: `${peer('opencode')}/node_modules/opencode-linux-x64/bin/opencode`,
   node: process.execPath,
-  gh: `${peer('clients')}/bin/gh`,
 };
 const FOLDERS = [
   MODULES,
@@ -57,7 +57,7 @@ async function prepare(host: LabHost): Promise<Developer> {
   const scripts = Object.entries(PROGRAMS).map(
     ([name, path]) => `printf '#!/bin/sh\\nexec ${path} "$@"' >/bin/${name}; chmod +x /bin/${name}`,
   );
-  await host.image('with-git', ['git']);
+  await host.image('with-git', ['git', `${peer('clients')}/bin/git-lfs`]);
   await host.docker(
     'run',
     '--name',
@@ -65,13 +65,21 @@ async function prepare(host: LabHost): Promise<Developer> {
     'with-git',
     'sh',
     '-ec',
-    `${scripts.join('\n')}\nchmod 1777 /tmp`,
+    `${scripts.join('\n')}\nchmod 1777 /tmp; echo insecure >/.curlrc`,
   );
   await host.docker('commit', 'base', 'programs');
   await setSecret(host, 'github', KEY, '--for', '@github');
   for (const name of ['anthropic', 'openai', 'gemini']) await setSecret(host, name, KEY, '--for', `@${name}`);
   await setSecret(host, 'copilot', KEY, '--for', '@copilot-api');
   return Developer.start(host);
+}
+
+/** Returns the archive of gh's release, with a script that starts the real one from a mount. */
+function ghRelease(folder: string): Pages {
+  const name = 'gh_2.102.0_linux_amd64';
+  const script = `mkdir -p ${name}/bin; printf '#!/bin/sh\\nexec %s "$@"' "$0" >${name}/bin/gh; chmod 755 ${name}/bin/gh; tar -cz ${name}`;
+  const body = execFileSync('sh', ['-ec', script, `${peer('clients')}/bin/gh`], { cwd: folder });
+  return { [`github.com/cli/cli/releases/download/v2.102.0/${name}.tar.gz`]: { body } };
 }
 
 /** Serves a repository and the pages of a model. `prompts` gets the bodies of the requests to the model. */
@@ -92,6 +100,7 @@ async function serve(
   ]);
   await sites.serve({
     ...COLLECTORS,
+    ...ghRelease(lab.outside.folder),
     ...repository.pages,
     ...githubApi(changes),
     ...Object.fromEntries(noted),
@@ -200,3 +209,12 @@ for (const [agent, prompt, model] of OTHERS)
     assert.ok(output.includes(ANSWER), output);
     assert.match(prompts.join(), /You may push only branches that match `agent\/\*`/);
   });
+
+lab.test('files of Git LFS arrive in the sandbox, are committed as pointers, and come back', async (host) => {
+  await serve(host, {});
+  const work = 'cat a.bin; git switch -qc agent/lfs; echo new >b.bin; git add .; git commit -qm b';
+  const output = await me.run(`PATH=$PATH:${peer('clients')}/bin
+    git lfs install --local; git lfs track '*.bin'; echo old >a.bin; git add .; git commit -qm a
+    weir sandbox shell ${OPTIONS} -- -ec '${work}'; git merge -q weir/agent/lfs; git show HEAD:b.bin | head -n 1; cat b.bin`);
+  assert.match(output, /^old\n[^]*^version https:.*\nnew\n$/m);
+});

@@ -48,7 +48,7 @@ lab.test(
       'A Developer\nnew\n',
     );
     await expectNoEscape();
-    const second = await me.run(inside('test -e ~/kept; git log -1 --format=%s host/main'));
+    const second = await me.run(inside('test -e ~/kept; git log -1 --format=%s'));
     assert.match(second, /^(weir: warning: to push.*\n)mine\n$/);
     await expectNoEscape();
   },
@@ -77,11 +77,35 @@ lab.test(
   },
 );
 
-lab.test('removal refuses while work exists nowhere else', async () => {
-  const refused = await me.attempt('weir sandbox remove');
-  assert.match(refused.stderr, /exists nowhere else; uncommitted files: 1 /);
-  await me.run(`echo 'git add .; git commit -qm saved; mkdir -p ~/go/a; chmod -R a-w ~/go' | weir sandbox enter
-    weir sandbox remove; git show weir/agent/fix:unsaved; test -z "$(ls ~/data/weir/sandboxes)"`);
+lab.test(
+  'removal refuses while work exists nowhere else, and no later sandbox loses what was fetched',
+  async () => {
+    const enter = (script: string): string => `echo '${script}' | weir sandbox enter`;
+    const refusal = async (): Promise<string> => (await me.attempt('weir sandbox remove')).stderr;
+    assert.match(await refusal(), /exists nowhere else; uncommitted files: 1 /);
+    await me.run(
+      enter(`git switch -qc agent/last; git add .; git commit -qm saved; git worktree add -q ~/tree; touch ~/tree/a
+    git init -q lib; git -C lib commit -q --allow-empty -m inner; echo lib >.git/ignored; git config core.excludesFile .git/ignored`),
+    );
+    assert.match(await refusal(), /exists nowhere else; uncommitted files: 1, commits: 1 /);
+    await me.run(`${enter('rm -rf lib ~/tree; mkdir -p ~/go/a; chmod -R a-w ~/go')}
+    weir sandbox remove; test -z "$(ls ~/data/weir/sandboxes; git for-each-ref refs/weir)"`);
+    const again = inside(
+      'git switch -qc agent/last; git commit -q --allow-empty -m other',
+      '--base with-git --yes',
+    );
+    assert.match(
+      await me.run(`${again}; git show weir/agent/last:unsaved`),
+      /new commits in weir\/agent-last-\w{7}\n$/,
+    );
+  },
+);
+
+lab.test('a sandbox says when it stays behind, and follows another remote only when asked', async () => {
+  await me.run('git commit -q --allow-empty -m newer; git remote set-url origin git@git.example:acme/lib');
+  assert.match((await me.attempt(inside('true'))).stderr, /is for git.example\/acme\/shop, .*--reset-rules/);
+  const output = await me.run(inside('git remote get-url origin', '--reset-rules --yes'));
+  assert.match(output, /stays on agent\/last.*merge host\/main\n[^]*https:\/\/git.example\/acme\/lib.git\n$/);
 });
 
 lab.test("in place, the user's clone follows the commits, but gets no hook and no setting", async () => {
@@ -97,6 +121,28 @@ lab.test("in place, the user's clone follows the commits, but gets no hook and n
     cd ..; git add sub 2>/dev/null; git commit -qm sub`;
   assert.match(await me.run(inside(nested)), /^mine$[^]*adds the submodule sub/m);
   await expectNoEscape();
+});
+
+lab.test(
+  "in place, the user's clone follows an amended commit, but stays if the user has moved it",
+  async () => {
+    await me.clone('git branch other');
+    const amend = inside(
+      'echo 1 >package.json; git commit -qam better --amend',
+      '--base with-git --in-place --yes',
+    );
+    assert.match(await me.run(`${amend}; git status -sb; git log --format=%s`), /\n## main\nbetter\n$/);
+    const moved = `${inside('git switch -qc agent/a; git commit -q --allow-empty -m a; touch ready; until rm go; do sleep 0.1; done 2>/dev/null')} &
+    until rm ready 2>/dev/null; do sleep 0.1; done; git switch -q other; touch go; wait $!; git status -sb`;
+    assert.match(await me.run(moved), /you have committed or switched.*\n## other\n$/);
+  },
+);
+
+lab.test.long('a partial clone gets a sandbox', async () => {
+  await me.clone(`echo 1 >package.json; git commit -qam second; git config uploadpack.allowFilter true
+    git clone -q --filter=blob:none "file://$PWD" ../partial; git -C ../partial remote set-url origin git@git.example:a/b`);
+  const work = inside('echo 2 >>package.json; git commit -qam third', '--base with-git --yes');
+  assert.match(await me.run(`cd ../partial; ${work}; git show weir/main:package.json`), /\n1\n2\n$/);
 });
 
 lab.test.long(

@@ -8,7 +8,7 @@ import type { api } from '../../../base/core/index.ts';
 import { eventually } from '../../../base/core/wait.test-support.ts';
 import { connected, dropped, lookup, request, resolved } from './flows.test-support.ts';
 import { formatReport } from './report-text.ts';
-import { type Report, watchSandbox } from './report.ts';
+import { type Report, watchSandbox, withLocalhostAdvice } from './report.ts';
 import { addRun } from './run-command.ts';
 
 const { fakeAgent } = withCommands(addRun);
@@ -236,4 +236,11 @@ test('another protocol that the proxy has passed on the port of TLS has reached 
     request(1, {}, { ...passed, request: { kind: 'tls', serverName: '' } }),
   ];
   assert.equal(formatReport(await reportOf(flows)), 'weir: reached\n  api.test:443  1 connection\n');
+});
+
+test('the advice for a request to localhost opens only that port of the loopback device', () => {
+  const request = { kind: 'request', name: 'localhost', port: 3000, count: 1 } as const;
+  const denial = { ...request, allow: 'host:3000 /mcp tool a', alsoOpens: ['every address of the host'] };
+  const { denied } = withLocalhostAdvice({ denied: [denial] } as Parameters<typeof withLocalhostAdvice>[0]);
+  assert.deepEqual(denied, [{ ...request, allow: 'localhost:3000 /mcp tool a' }]);
 });

@@ -125,12 +125,20 @@ async function withPresets(client: Client, report: Report): Promise<Report> {
  */
 export function withLocalhostAdvice<Full extends Report>(report: Full): Full {
   const denied = report.denied.map((denial) => {
+    if (denial.name === 'localhost' && denial.allow?.startsWith('host:') === true)
+      return forLocalhost(denial);
     const allow = localhostEntry(denial);
     // That entry opens no other address of the host.
     const { alsoOpens: _, ...rest } = denial;
     return allow === undefined ? denial : { ...rest, allow };
   });
   return { ...report, denied };
+}
+
+/** Narrows the entry for a denied request to a port of localhost from the whole host to that port. */
+function forLocalhost({ alsoOpens = [], ...denial }: Report['denied'][number]): Report['denied'][number] {
+  const opened = alsoOpens.filter((text) => !text.includes('address of the host'));
+  return { ...denial, allow: `local${denial.allow}`, ...(opened.length > 0 && { alsoOpens: opened }) };
 }
 
 /** Returns the entry `localhost:PORT` if only that reaches the server of a denial. */

@@ -31,29 +31,34 @@ function union(kept: readonly string[], added: readonly string[] = []): string[]
   return [...new Set([...kept, ...added])];
 }
 
-function proposal(folder: string): { rules: string; forge: Pick<Choices, 'forge'> } {
-  const [remote] = listRemotes(folder);
-  const rules = proposalText(propose(remote, git(folder, 'ls-files', '-z').split('\0')));
-  return { rules, forge: remote === undefined ? {} : { forge: remote.server } };
+/** Throws a usage error if a sandbox does not fit this start. Its clone and its rules may be of another repository. */
+function requireFit(
+  { name }: SavedSandbox,
+  before: Choices,
+  remote: string | undefined,
+  options: ChoiceOptions,
+): void {
+  if (options.inPlace && !before.isInPlace)
+    throw usage(`the sandbox ${name} has a private clone`, 'for --in-place, first run weir sandbox remove');
+  if (remote !== before.remote && !options.resetRules)
+    throw usage(
+      `the sandbox ${name} is for ${before.remote ?? 'a clone without a remote'}, and this clone has ${remote ?? 'none'}`,
+      'if it is the same project, give --reset-rules; otherwise run weir sandbox remove',
+    );
 }
 
 function kept(saved: SavedSandbox, folder: string, options: ChoiceOptions): Chosen {
   const before = saved.exists ? saved.read() : undefined;
-  if (options.inPlace && before?.isInPlace === false)
-    throw usage(
-      `the sandbox ${saved.name} has a private clone`,
-      'for --in-place, first run weir sandbox remove',
-    );
+  const [first] = listRemotes(folder);
+  const remote = first && `${first.server}/${first.path}`;
+  if (before !== undefined) requireFit(saved, before, remote, options);
   if (before !== undefined && !options.resetRules && existsSync(saved.rulesFile))
     return { choices: before, rules: readRuleFile(saved.rulesFile).text, isProposal: false };
-  const { rules, forge } = proposal(folder);
-  const { isInPlace = options.inPlace === true, base = DEFAULT_BASE, agent = '' } = before ?? {};
-  const lists = { withoutKey: [], deny: [], secrets: [] };
-  return {
-    choices: { version: 1, folder, isInPlace, base, agent, ...lists, ...forge },
-    rules,
-    isProposal: true,
-  };
+  const rules = proposalText(propose(first, git(folder, 'ls-files', '-z').split('\0')));
+  const { isInPlace, base } = before ?? { isInPlace: options.inPlace === true, base: DEFAULT_BASE };
+  const empty = { agent: '', withoutKey: [], deny: [], secrets: [] };
+  const choices: Choices = { version: 1, folder, isInPlace, base, ...empty, ...(remote && { remote }) };
+  return { choices, rules, isProposal: true };
 }
 
 /** Returns what holds for this start. It stores nothing. */

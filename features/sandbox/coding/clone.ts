@@ -1,23 +1,28 @@
 /**
- * Makes a sandbox's private clone, and carries commits between it and the user's clone.
+ * Makes a sandbox's private clone, and runs git in it.
  *
  * Git runs commands that a repository names in its hooks and settings, and the coding agent controls those of the
  * private clone. So once that exists, each git that opens it runs in a container without a network. The user's git talks
  * to that one as to a server: `git fetch --upload-pack='docker run … git upload-pack'`. Only objects and refs cross.
- *
- * The sandbox sees the user's branch main as host/main, and the user sees its agent/fix as weir/agent/fix.
  */
-import { createHash } from 'node:crypto';
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { askDocker } from '../cli/docker.ts';
 import { quoted } from '../cli/shell-word.ts';
-import type { Image } from './image.ts';
+import { HOME, type Image } from './image.ts';
+import { LFS_SETTINGS, lfsObjects } from './lfs.ts';
 import { askGit, git, listRemotes } from './project.ts';
-import type { SavedSandbox } from './saved.ts';
+import { plainName, type SavedSandbox } from './saved.ts';
 import { findUser } from './user.ts';
 
-export const FETCHED = 'refs/remotes/weir/';
-const INSIDE = '/clone';
+/** The options with which a clone can be made of a partial clone, which lacks the files of older commits. */
+const PARTIAL = [
+  '--filter=blob:none',
+  '--config=remote.host.uploadpack=git -c uploadpack.allowFilter=true upload-pack',
+  '--upload-pack=git -c uploadpack.allowFilter=true upload-pack',
+];
+/** Sets the remotes in $@, each as a name and a URL. */
+const SET_REMOTES =
+  'while [ $# -gt 0 ]; do git remote set-url "$1" "$2" 2>/dev/null || git remote add "$1" "$2"; shift 2; done';
 
 /** Returns the options of `docker run` for a mount. Unlike `--volume`, they take any path, and create none. */
 export function bind(source: string, target: string, mode?: 'readonly'): string[] {
@@ -43,111 +48,87 @@ export function asUser(): string[] {
   ];
 }
 
+/** Returns the folder in which a sandbox's containers have its clone. */
+export function workFolder(project: string): string {
+  return `/work/${plainName(project)}`;
+}
+
+/** Returns the name and the URL of each remote as the sandbox reaches it: by HTTPS, and without credentials. */
+function remoteUrls(project: string): [name: string, url: string][] {
+  return listRemotes(project).map(({ name, server, path }) => [name, `https://${server}/${path}.git`]);
+}
+
 export class PrivateClone {
-  readonly path: string;
-  readonly #project: string;
+  readonly saved: SavedSandbox;
+  /** The user's clone. */
+  readonly project: string;
   readonly #image: Image;
 
   constructor(saved: SavedSandbox, project: string, image: Image) {
-    [this.path, this.#project, this.#image] = [saved.file('clone'), project, image];
+    [this.saved, this.project, this.#image] = [saved, project, image];
   }
 
   get exists(): boolean {
-    return existsSync(this.path);
+    return existsSync(this.saved.file('clone'));
   }
 
   /** Creates the clone. It shares no file with the user's, and has none of its settings, stashes or credentials. */
   create(hasFiles: boolean): void {
-    const [project, path] = [this.#project, `${this.path}.${process.pid}`];
+    const [{ project }, path] = [this, this.saved.file(`clone.${process.pid}`)];
+    const isPartial =
+      askGit(project, 'config', '--get-regexp', String.raw`^remote\..*\.promisor$`) !== undefined;
+    const flags = [
+      ...['--quiet', '--no-local', '--template=', '--origin=host'],
+      ...(hasFiles ? [] : ['--no-checkout']),
+      ...(isPartial ? PARTIAL : []),
+      ...(lfsObjects(project) === undefined ? [] : LFS_SETTINGS),
+    ];
     try {
-      const flags = [
-        '--quiet',
-        '--no-local',
-        '--template=',
-        '--origin=host',
-        ...(hasFiles ? [] : ['--no-checkout']),
-      ];
       git(project, 'clone', ...flags, '--', project, path);
-      git(path, 'config', '--remove-section', 'remote.host');
-      askGit(path, 'symbolic-ref', '--delete', 'refs/remotes/host/HEAD');
-      const branch = askGit(path, 'symbolic-ref', '--short', 'HEAD');
-      askGit(path, 'config', '--remove-section', `branch.${branch}`);
-      for (const { name, server, path: repository } of listRemotes(project)) {
-        git(path, 'remote', 'add', '--', name, `https://${server}/${repository}.git`);
-        const refs = `refs/remotes/${name}/*`;
-        git(path, 'fetch', '--quiet', '--no-tags', '--update-shallow', project, `+${refs}:${refs}`);
-      }
-      const upstream = askGit(project, 'rev-parse', '--abbrev-ref', '@{upstream}');
-      if (upstream !== undefined) askGit(path, 'branch', `--set-upstream-to=${upstream}`);
-      renameSync(path, this.path);
+      this.#copyRemotes(path, isPartial);
+      renameSync(path, this.saved.file('clone'));
     } finally {
       rmSync(path, { recursive: true, force: true });
     }
   }
 
-  /** Returns a digest of the user's branches, which changes when there is something to send. */
-  digest(): string {
-    return createHash('sha256')
-      .update(git(this.#project, 'for-each-ref', 'refs/heads'))
-      .digest('hex');
+  /** Replaces the new clone's remote, which is the user's clone, with the remotes of that one. */
+  #copyRemotes(path: string, isPartial: boolean): void {
+    for (const [name, url] of remoteUrls(this.project)) {
+      const refs = `refs/remotes/${name}/*`;
+      git(path, 'fetch', '--quiet', '--no-tags', '--update-shallow', 'host', `+${refs}:${refs}`);
+      git(path, 'remote', 'add', '--', name, url);
+      if (isPartial) git(path, 'config', `remote.${name}.promisor`, 'true');
+    }
+    git(path, 'config', '--remove-section', 'remote.host');
+    askGit(path, 'config', '--unset', 'extensions.partialClone');
+    askGit(path, 'symbolic-ref', '--delete', 'refs/remotes/host/HEAD');
+    askGit(path, 'branch', '--unset-upstream');
+    const upstream = askGit(this.project, 'rev-parse', '--abbrev-ref', '@{upstream}');
+    if (upstream !== undefined) askGit(path, 'branch', `--set-upstream-to=${upstream}`);
   }
 
-  /** Copies the user's branches to host/* of the private clone. */
-  send(): void {
-    const flags = [
-      '--quiet',
-      '--no-verify',
-      '--no-follow-tags',
-      '--no-signed',
-      '--recurse-submodules=no',
-      '--prune',
-    ];
-    const server = `--receive-pack=${this.#server('receive-pack')}`;
-    git(this.#project, 'push', ...flags, server, INSIDE, '+refs/heads/*:refs/remotes/host/*');
-  }
-
-  /** Copies the private clone's branches to weir/* of the user's. Returns those that have changed, and have new commits. */
-  fetch(): string[] {
-    const list = (...filters: string[]): string[] =>
-      git(
-        this.#project,
-        'for-each-ref',
-        '--format=%(objectname) %(refname:lstrip=2)',
-        ...filters,
-        FETCHED,
-      ).split('\n');
-    const before = list();
-    const flags = ['--quiet', '--no-tags', '--no-recurse-submodules', '--prune', '--no-prune-tags'];
-    const server = `--upload-pack=${this.#server('upload-pack')}`;
-    git(
-      this.#project,
-      '-c',
-      'fetch.fsckObjects=true',
-      'fetch',
-      ...flags,
-      server,
-      INSIDE,
-      `+refs/heads/*:${FETCHED}*`,
-    );
-    const isNew = (commit: string): boolean =>
-      git(this.#project, 'rev-list', '-1', commit, '--not', '--branches') !== '';
-    return list()
-      .filter((line) => line !== '' && !before.includes(line))
-      .map((line) => line.split(' ') as [string, string])
-      .flatMap(([commit, name]) => (isNew(commit) ? [name] : []));
+  /** Gives the clone the present remotes of the user's. */
+  updateRemotes(): void {
+    this.run(SET_REMOTES, remoteUrls(this.project).flat());
   }
 
   /** Runs a shell script in the private clone, and returns its output, which the coding agent can choose. */
-  run(script: string, ...words: string[]): string {
-    return askDocker(...this.#container(), 'sh', '-ec', script, 'sh', ...words);
+  run(script: string, words: readonly string[] = [], mounts: readonly string[] = []): string {
+    return askDocker(...this.#container(mounts), 'sh', '-ec', script, 'sh', ...words);
   }
 
-  #container(): string[] {
-    const flags = ['--rm', '-i', '--network', 'none', '--log-driver', 'none', '--entrypoint=', '-w', INSIDE];
-    return ['run', ...flags, ...asUser(), ...bind(this.path, INSIDE), this.#image.tag];
+  /** Returns the words with which the user's `git fetch` or `git push` reaches the private clone. */
+  asServer(program: 'upload-pack' | 'receive-pack'): string[] {
+    const command = ['docker', ...this.#container([]), 'git', program].map(quoted).join(' ');
+    return [`--${program}=${command}`, workFolder(this.project)];
   }
 
-  #server(program: string): string {
-    return ['docker', ...this.#container(), 'git', program].map(quoted).join(' ');
+  /** The paths are those of the sandbox, because submodules and worktrees refer to each other by them. */
+  #container(mounts: readonly string[]): string[] {
+    const folder = workFolder(this.project);
+    const flags = ['--rm', '-i', '--network', 'none', '--log-driver', 'none', '--entrypoint=', '-w', folder];
+    const own = [...bind(this.saved.file('clone'), folder), ...bind(this.saved.file('home'), HOME)];
+    return ['run', ...flags, ...asUser(), ...own, ...mounts, this.#image.tag];
   }
 }

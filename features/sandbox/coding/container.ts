@@ -1,10 +1,10 @@
 /** Builds the options of `docker run` for a sandbox of `weir sandbox`. `weir run` adds the network and the rules. */
 import { isatty } from 'node:tty';
-import { asUser, bind } from './clone.ts';
+import { asUser, bind, workFolder } from './clone.ts';
 import type { CodingAgent } from './coding-agent.ts';
 import { HOME, INSTRUCTIONS } from './image.ts';
 import { inPlaceMounts } from './in-place.ts';
-import { type Choices, plainName, type SavedSandbox } from './saved.ts';
+import type { Choices, SavedSandbox } from './saved.ts';
 
 /** The variables that describe the user's terminal. */
 const PASSED = ['TERM', 'COLORTERM'];
@@ -33,7 +33,7 @@ export function containerOptions(
   agent: CodingAgent,
   identity: Record<string, string>,
 ): string[] {
-  const workdir = `/work/${plainName(folder)}`;
+  const workdir = workFolder(folder);
   const variables = { ...gitVariables({ ...identity, 'push.autoSetupRemote': 'true' }), ...agent.variables };
   return [
     ...['--rm', '--init', terminalFlag(), '--name', saved.name, '--hostname', saved.name, '-w', workdir],

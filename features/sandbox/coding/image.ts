@@ -32,8 +32,16 @@ const ADD = `add() {
   else echo "the base image lacks $1, and has no apt, apk or dnf" >&2 && false
   fi
 }`;
-/** Not every distribution has the commands of GitHub and GitLab. */
-const ADD_TOOLS = `${ADD}\nadd git || exit 1; add glab; add gh github-cli || echo 'weir: warning: this base has no gh, which opens pull requests'`;
+/** The release of gh that the tests use. GitHub refuses `gh pr view` and `gh pr edit` of Debian's older one. */
+const GH = '2.102.0';
+const ADD_GH = `name=gh_${GH}_linux_$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')
+command -v gh && exit
+add curl && curl -fsSL --connect-timeout 20 https://github.com/cli/cli/releases/download/v${GH}/$name.tar.gz | tar -xzC /tmp &&
+  mv /tmp/$name/bin/gh /bin/gh && rm -r /tmp/$name && exit
+echo "weir: warning: cannot download gh from GitHub; that of the distribution may be too old to view or edit pull requests"
+add gh github-cli || echo 'weir: warning: this base has no gh, which opens pull requests'`;
+/** Not every distribution has glab and git-lfs. */
+const ADD_TOOLS = `${ADD}\nadd git || exit 1; add glab; add git-lfs\n${ADD_GH}`;
 
 /** npm 12 runs the scripts only of the packages that are named, and some agents install their program with one. */
 function addAgent(program: string, name: string): string {

@@ -11,7 +11,8 @@ import { basename, dirname, join, relative, resolve } from 'node:path';
 import { CommandError } from '../../../base/command/index.ts';
 // past the index: loading it would delay each start
 import { resolvePath } from '../../../base/core/host-access.ts';
-import { bind, FETCHED, type PrivateClone } from './clone.ts';
+import { mirrorOf } from './branches.ts';
+import { bind, type PrivateClone } from './clone.ts';
 import { askGit, git } from './project.ts';
 import type { SavedSandbox } from './saved.ts';
 
@@ -117,27 +118,58 @@ export function inPlaceMounts(saved: SavedSandbox, project: string, target: stri
   ];
 }
 
-/** Puts the private clone on the user's branch and commit. */
-export function followUser(project: string, clone: PrivateClone): void {
-  clone.run(GO_TO, git(project, 'symbolic-ref', 'HEAD'), git(project, 'rev-parse', 'HEAD'));
+/** Returns the user's branch and commit, as in `refs/heads/main 4f0c…`. */
+function positionOf(project: string): string {
+  return git(project, 'rev-parse', 'HEAD', '--symbolic-full-name', 'HEAD').split('\n').toReversed().join(' ');
 }
 
-/** Puts the user's clone on the sandbox's branch and commit, after a fetch. Returns a line that says what has happened. */
-export function followSandbox(project: string, clone: PrivateClone): string | undefined {
-  const head = clone.run('git symbolic-ref -q HEAD || true');
-  const branch = /^refs\/heads\/(\w[\w./+-]*)$/.exec(head)?.[1];
-  const commit = branch && askGit(project, 'rev-parse', '--verify', `${FETCHED}${branch}`);
-  if (!commit) return 'your clone stays on its commit, because the sandbox is on no branch';
-  const own = askGit(project, 'rev-parse', '--verify', head);
-  if (own === commit && askGit(project, 'symbolic-ref', 'HEAD') === head) return undefined;
-  if (own !== undefined && askGit(project, 'merge-base', '--is-ancestor', own, commit) === undefined)
-    return `your clone stays on its commit, because your ${branch} has commits that weir/${branch} lacks`;
+/** Puts the private clone on the user's branch and commit, and returns these. */
+export function followUser(clone: PrivateClone): string {
+  const position = positionOf(clone.project);
+  clone.run(GO_TO, position.split(' '));
+  return position;
+}
+
+/** Returns why the user's branch `head` cannot go to a commit. `start` is where both clones were last together. */
+function findObstacle(
+  project: string,
+  head: string,
+  commit: string,
+  start: string | undefined,
+): string | undefined {
+  // After a commit or a switch of the user, the files no longer belong to the sandbox's commit.
+  if (positionOf(project) !== start) return 'you have committed or switched since the sandbox began';
+  const own = askGit(project, 'rev-parse', '--verify', head) ?? commit;
+  if (`${head} ${own}` !== start && askGit(project, 'merge-base', '--is-ancestor', own, commit) === undefined)
+    return "your branch of that name has commits that the sandbox's lacks";
   const known = submodules(git(project, 'ls-files', '--stage', '-z'));
   const added = submodules(git(project, 'ls-tree', '-r', '-z', commit)).find((path) => !known.includes(path));
-  if (added !== undefined)
-    return `your clone stays on its commit: weir/${branch} adds the submodule ${added}, whose .git can run commands; delete that folder first`;
-  git(project, 'update-ref', '-m', 'weir sandbox', head, commit, own ?? '');
+  return (
+    added &&
+    `it adds the submodule ${added}, whose .git can run commands; delete that folder before you merge`
+  );
+}
+
+/**
+ * Puts the user's clone on the sandbox's branch and commit, after a fetch. Returns a line that says what has happened, and
+ * the position at which both are now, if that has changed.
+ */
+export function followSandbox(
+  clone: PrivateClone,
+  start: string | undefined,
+): { line?: string; position?: string } {
+  const { project } = clone;
+  const head = clone.run('git symbolic-ref -q HEAD || true');
+  const branch = /^refs\/heads\/(\w[\w./+-]*)$/.exec(head)?.[1];
+  const commit = branch && askGit(project, 'rev-parse', '--verify', mirrorOf(clone) + branch);
+  if (!commit) return { line: 'your clone stays on its commit, because the sandbox is on no branch' };
+  const position = `${head} ${commit}`;
+  if (position === start) return {};
+  const obstacle = findObstacle(project, head, commit, start);
+  if (obstacle !== undefined)
+    return { line: `your clone does not move to the sandbox's ${branch}: ${obstacle}` };
+  git(project, 'update-ref', '-m', 'weir sandbox', head, commit);
   git(project, 'symbolic-ref', '-m', 'weir sandbox', 'HEAD', head);
   git(project, 'reset', '--quiet');
-  return `your clone is now on ${branch}, with the sandbox's commits`;
+  return { line: `your clone is now on ${branch}, with the sandbox's commits`, position };
 }

@@ -32,7 +32,7 @@ export function instructionsFor({ name, isInPlace, allowed, denied }: Situation)
     isInPlace
       ? "You work in a container, on the files of the user's own folder."
       : "You work in a container, in a private clone of the user's repository. The user gets only what you commit.",
-    `${aboutBranches(allowed)} The user's own branches are \`host/*\`.`,
+    `${aboutBranches(allowed)} The user's own branches are \`host/*\`, and may be newer than yours.`,
     'A firewall denies all connections and requests except these. A name with `@` stands for those of a tool or service.',
     block(allowed),
     ...(denied.length > 0 ? ['It always denies these:', block(denied)] : []),

@@ -45,14 +45,15 @@ function setCommand({ secret, recipe }: Key): string {
 /** Rejects with CommandError if the coding agent lacks its key. */
 export async function chooseKeys(client: Client, agent: CodingAgent, choices: Choices): Promise<Keys> {
   const sites = await sitesOf(client, choices.secrets);
-  const token = choices.forge === undefined ? undefined : forgeKey(choices.forge);
+  const server = choices.remote?.split('/')[0];
+  const token = server === undefined ? undefined : forgeKey(server);
   const keys = choices.withoutKey.includes(agent.name) ? [] : (agent.keys ?? []);
   const [ofAgent, ofForge] = await Promise.all(
     [keys, token ? [token] : []].map((each) => findKey(client, each, sites)),
   );
   if (ofAgent === undefined) {
     const [key] = keys as [Key];
-    const hasGitHub = choices.forge === 'github.com' && ofForge !== undefined;
+    const hasGitHub = server === 'github.com' && ofForge !== undefined;
     const recipe = (hasGitHub && key.besideGitHub) || key.recipe;
     throw new CommandError(`${agent.title} needs a key; store it with: ${setCommand({ ...key, recipe })}`, {
       hint: 'or give --no-key, and sign in inside the sandbox',

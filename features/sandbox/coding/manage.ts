@@ -12,6 +12,7 @@ import {
   table,
 } from '../../../base/command/index.ts';
 import { askDocker, runDocker } from '../cli/docker.ts';
+import { fetchBranches, forgetBranches } from './branches.ts';
 import { PrivateClone } from './clone.ts';
 import { readCodingAgent } from './coding-agent.ts';
 import { terminalFlag } from './container.ts';
@@ -21,9 +22,20 @@ import { type Choices, SavedSandbox } from './saved.ts';
 import { bringBack, say, startSandbox } from './start.ts';
 import { becomeUser } from './user.ts';
 
-/** Prints the numbers of changed files, of stashes, and of commits that neither a remote nor the refs in $@ have. */
-const COUNT_WORK = `files=$(git status --porcelain); echo "$files" | grep -c . || true; git stash list | wc -l
-git rev-list --count --exclude=refs/stash --all --not --remotes "$@"`;
+/**
+ * Prints a word for each changed file, stash and commit that a removal would lose: in the clone, its worktrees and its
+ * submodules. With $1, the user has the clone's own branches.
+ */
+const LIST_WORK = `top=$(git rev-parse --absolute-git-dir)
+{ git worktree list --porcelain | sed -n 's/^worktree //p'; find "$PWD" -name .git -prune | sed 's,/.git$,,'; } | sort -u |
+  while read -r folder; do
+    cd "$folder" 2>/dev/null || continue
+    files=$(git status --porcelain)
+    [ "$2$folder" = "in-place\${top%/.git}" ] || echo "$files" | sed -n 's/..*/files/p'
+    case $(git rev-parse --absolute-git-dir) in "$top") known=$1 ;; "$top"/worktrees/*) continue ;; *) known=--tags ;; esac
+    git stash list | sed 's/.*/stashes/'
+    git rev-list --exclude=refs/stash --all --not --remotes $known | sed 's/.*/commits/'
+  done`;
 
 function runningNames(): string[] {
   return askDocker('ps', '--format', '{{.Names}}').split('\n');
@@ -88,7 +100,7 @@ export function fetch(io: Io, name: string | undefined): void {
   const saved = find(name);
   const choices = saved.read();
   requireProject(choices.folder);
-  bringBack(io, openClone(io, saved, choices), choices);
+  bringBack(io, openClone(io, saved, choices));
 }
 
 /** Fetches the sandbox's branches, and returns what exists only in the sandbox even then. */
@@ -98,14 +110,15 @@ function unsavedWork(io: Io, saved: SavedSandbox): string[] {
   const clone = openClone(io, saved, choices);
   const hasProject = existsSync(choices.folder);
   try {
-    if (hasProject) for (const branch of clone.fetch()) say(io, `new commits in ${branch}`);
-    const counts = clone
-      .run(COUNT_WORK, ...(hasProject ? ['--branches'] : []))
-      .split('\n')
-      .map(Number);
-    if (choices.isInPlace) counts[0] = 0;
-    return ['uncommitted files', 'stashes', 'commits'].flatMap((what, at) =>
-      counts[at] === 0 ? [] : [`${what}: ${counts[at]}`],
+    if (hasProject) for (const branch of fetchBranches(clone)) say(io, `new commits in ${branch}`);
+    const words = clone
+      .run(LIST_WORK, [hasProject ? '--branches' : '', choices.isInPlace ? 'in-place' : ''])
+      .split('\n');
+    return Object.entries({ files: 'uncommitted files', stashes: 'stashes', commits: 'commits' }).flatMap(
+      ([word, what]) => {
+        const count = words.filter((each) => each === word).length;
+        return count === 0 ? [] : [`${what}: ${count}`];
+      },
     );
   } catch (error) {
     return [`its clone cannot be read: ${(error as Error).message}`];
@@ -120,7 +133,7 @@ async function requireNoLoss(io: Io, saved: SavedSandbox): Promise<void> {
   if (dialog !== undefined) say(io, problem);
   if (await dialog?.confirm()) return;
   throw new CommandError(dialog === undefined ? problem : 'nothing was removed', {
-    hint: `commit it on a branch after weir sandbox enter ${saved.name}, or give --force`,
+    hint: `commit or push it after weir sandbox enter ${saved.name}, or give --force`,
   });
 }
 
@@ -133,6 +146,11 @@ export async function remove(io: Io, name: string | undefined, isForced: boolean
     });
   if (isRunning) askDocker('rm', '--force', saved.name);
   if (!isForced) await requireNoLoss(io, saved);
+  try {
+    forgetBranches({ saved, project: saved.read().folder });
+  } catch {
+    // The user's clone has gone, or the sandbox no longer tells where it is.
+  }
   // Go makes the folders of its cache read-only. Neither step follows a link.
   spawnSync('chmod', ['-R', 'u+rwX', saved.path]);
   rmSync(saved.path, { recursive: true });

@@ -27,10 +27,12 @@ export interface Choices {
   withoutKey: string[];
   deny: string[];
   secrets: string[];
-  /** The server of the remote, whose token the sandbox gets once the host has it. */
-  forge?: string;
+  /** The remote that the rules are for, as `github.com/acme/shop`. The sandbox gets the token for its server. */
+  remote?: string;
   /** A digest of the user's branches, as the private clone has got them. */
   sent?: string;
+  /** In place: the branch and commit at which both clones were last together. */
+  position?: string;
 }
 
 export function sandboxesFolder(): string {

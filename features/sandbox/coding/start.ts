@@ -23,6 +23,7 @@ import { readRuleFile } from '../cli/files.ts';
 import { listMounts } from '../cli/mounts.ts';
 import { quoted } from '../cli/shell-word.ts';
 import { asRunError, type RunOptions, runSandbox } from '../cli/run.ts';
+import { branchDigest, catchUp, fetchBranches, sendBranches } from './branches.ts';
 import { choose, type ChoiceOptions, type Chosen, describe, requireConsent } from './choose.ts';
 import { PrivateClone } from './clone.ts';
 import { type CodingAgent, readCodingAgent } from './coding-agent.ts';
@@ -107,27 +108,34 @@ async function requireStopped(client: Client, { name }: SavedSandbox): Promise<v
     });
 }
 
-/** Brings the private clone up to date with the user's, and creates it if need be. Returns the digest of what it has. */
-function updateClone(
-  io: Io,
-  clone: PrivateClone,
-  { folder, isInPlace, sent }: Choices,
-): Pick<Choices, 'sent'> {
-  const digest = clone.digest();
+function createClone(io: Io, clone: PrivateClone, isInPlace: boolean): void {
+  clone.create(!isInPlace);
+  if (!isInPlace && askGit(clone.project, 'status', '--porcelain'))
+    say(io, 'the sandbox gets only your commits; your uncommitted files stay here');
+}
+
+/** Brings the private clone up to date with the user's. Returns whether that has worked. */
+function updateClone(io: Io, clone: PrivateClone, { choices, isProposal }: Chosen): boolean {
   try {
-    if (!clone.exists) {
-      clone.create(!isInPlace);
-      if (!isInPlace && askGit(folder, 'status', '--porcelain'))
-        say(io, 'the sandbox gets only your commits; your uncommitted files stay here');
-    } else if (digest !== sent) clone.send();
+    if (isProposal) clone.updateRemotes();
+    sendBranches(clone);
+    const line = choices.isInPlace ? undefined : catchUp(clone);
+    if (line !== undefined) say(io, line);
+    return true;
   } catch (error) {
     // A private clone that its agent has damaged must still start, so that it can be repaired.
-    if (!clone.exists || isInPlace) throw error;
-    say(io, `warning: host/* lacks your newest commits: ${(error as Error).message}`);
-    return {};
+    if (choices.isInPlace) throw error;
+    say(io, `warning: the sandbox lacks your newest commits: ${(error as Error).message}`);
+    return false;
   }
-  if (isInPlace) followUser(folder, clone);
-  return { sent: digest };
+}
+
+/** Creates or updates the private clone, and returns the choices with what it has now. */
+function prepareClone(io: Io, clone: PrivateClone, chosen: Chosen): Choices {
+  const choices = { ...chosen.choices, sent: branchDigest(clone.project) };
+  if (!clone.exists) createClone(io, clone, choices.isInPlace);
+  else if (choices.sent !== chosen.choices.sent && !updateClone(io, clone, chosen)) return chosen.choices;
+  return choices.isInPlace ? { ...choices, position: followUser(clone) } : choices;
 }
 
 /** Writes the instructions. A file of `--rules` that is a pipe can be read only once, so it is left out. */
@@ -166,13 +174,13 @@ async function prepare(io: Io, client: Client, request: StartRequest): Promise<P
   const draft = { ...chosen, saved, agent, image: describeImage(agent, choices.base) };
   const { rules, options, hasImage } = await agree(io, client, request, draft);
   if (!hasImage || request.rebuild) buildImage(io, draft.image, request.rebuild);
+  mkdirSync(saved.file('home'), { recursive: true, mode: 0o700 });
+  const clone = new PrivateClone(saved, folder, draft.image);
+  const prepared = prepareClone(io, clone, chosen);
   saved.replace('rules.txt', rules);
-  saved.write(choices);
+  saved.write(prepared);
   if (chosen.isProposal) say(io, `the rules are in ${saved.rulesFile}`);
   tell({ ...draft, rules }, request);
-  mkdirSync(saved.file('home'), { recursive: true });
-  const clone = new PrivateClone(saved, folder, draft.image);
-  saved.write({ ...choices, ...updateClone(io, clone, choices) });
   return { ...draft, clone, options };
 }
 
@@ -191,10 +199,11 @@ function runLine(options: RunOptions, words: readonly string[]): string {
 }
 
 /** Copies the sandbox's branches to the user's clone, and says what is new. Throws CommandError. */
-export function bringBack(io: Io, clone: PrivateClone, { folder, isInPlace }: Choices): void {
-  const branches = clone.fetch();
-  for (const name of branches) say(io, `new commits in ${name}`);
-  const line = isInPlace ? followSandbox(folder, clone) : undefined;
+export function bringBack(io: Io, clone: PrivateClone): void {
+  for (const name of fetchBranches(clone)) say(io, `new commits in ${name}`);
+  const choices = clone.saved.read();
+  const { line, position } = choices.isInPlace ? followSandbox(clone, choices.position) : {};
+  if (position !== undefined) clone.saved.write({ ...choices, position });
   if (line !== undefined) say(io, line);
 }
 
@@ -228,7 +237,7 @@ export async function startSandbox(
   const exitCode = await runSandbox(io, client, options, words);
   if (request.print !== undefined) return exitCode;
   try {
-    bringBack(io, clone, choices);
+    bringBack(io, clone);
   } catch (error) {
     say(
       io,
