@@ -42,6 +42,15 @@ function setCommand({ secret, recipe }: Key): string {
   return `sudo weir secret set ${secret} --for ${recipe}`;
 }
 
+function lacksKey({ title, keys }: CodingAgent, hasGitHub: boolean): CommandError {
+  const [key] = keys as [Key];
+  const recipe = (hasGitHub && key.besideGitHub) || key.recipe;
+  return new CommandError(`${title} needs a key; store it with: ${setCommand({ ...key, recipe })}`, {
+    hint: 'or give --no-key, and sign in inside the sandbox',
+    exitCode: NOT_STARTED,
+  });
+}
+
 /** Rejects with CommandError if the coding agent lacks its key. */
 export async function chooseKeys(client: Client, agent: CodingAgent, choices: Choices): Promise<Keys> {
   const sites = await sitesOf(client, choices.secrets);
@@ -51,15 +60,7 @@ export async function chooseKeys(client: Client, agent: CodingAgent, choices: Ch
   const [ofAgent, ofForge] = await Promise.all(
     [keys, token ? [token] : []].map((each) => findKey(client, each, sites)),
   );
-  if (ofAgent === undefined) {
-    const [key] = keys as [Key];
-    const hasGitHub = server === 'github.com' && ofForge !== undefined;
-    const recipe = (hasGitHub && key.besideGitHub) || key.recipe;
-    throw new CommandError(`${agent.title} needs a key; store it with: ${setCommand({ ...key, recipe })}`, {
-      hint: 'or give --no-key, and sign in inside the sandbox',
-      exitCode: NOT_STARTED,
-    });
-  }
+  if (ofAgent === undefined) throw lacksKey(agent, server === 'github.com' && ofForge !== undefined);
   const secrets = [...choices.secrets, ...ofAgent, ...(ofForge ?? [])];
   if (token === undefined || ofForge !== undefined) return { secrets };
   return { secrets, warning: `to push, it needs a token for this repository only: ${setCommand(token)}` };
