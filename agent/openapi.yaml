@@ -774,7 +774,33 @@ paths:
           description: The authority
           content: { application/json: { schema: { $ref: '#/components/schemas/Authority' } } }
         default: { $ref: '#/components/responses/Error' }
+  /v1/cluster/tokens/{id}:
+    put:
+      operationId: createLastingToken
+      summary: Return the lasting token with this name, and create it if need be
+      parameters:
+        - { name: id, in: path, required: true, description: Name of the token, schema: { type: string } }
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: '#/components/schemas/LastingTokenSpec' } } }
+      responses:
+        '200': { $ref: '#/components/responses/JoinToken' }
+        default: { $ref: '#/components/responses/Error' }
+    delete:
+      operationId: revokeLastingToken
+      summary: Make a lasting token invalid, and return the remaining ones
+      parameters:
+        - { name: id, in: path, required: true, description: Name of the token, schema: { type: string } }
+      responses:
+        '200': { $ref: '#/components/responses/LastingTokens' }
+        default: { $ref: '#/components/responses/Error' }
   /v1/cluster/tokens:
+    get:
+      operationId: listLastingTokens
+      summary: List the lasting tokens, without their secrets
+      responses:
+        '200': { $ref: '#/components/responses/LastingTokens' }
+        default: { $ref: '#/components/responses/Error' }
     post:
       operationId: createToken
       summary: Create a token with which other hosts can join within 24 hours
@@ -1772,6 +1798,12 @@ components:
       description: Published ports
       content:
         { application/json: { schema: { type: array, items: { $ref: '#/components/schemas/Service' } } } }
+    LastingTokens:
+      description: The lasting tokens
+      content:
+        {
+          application/json: { schema: { type: array, items: { $ref: '#/components/schemas/LastingToken' } } },
+        }
     JoinToken:
       description: A join token
       content: { application/json: { schema: { $ref: '#/components/schemas/JoinToken' } } }
@@ -3092,6 +3124,7 @@ components:
       properties:
         name: { type: string }
         address: { type: string, description: Empty if the host has no uplink }
+        isTemporary: { type: boolean, description: 'Whether it has joined as temporary, if it runs' }
         labels:
           { type: array, description: 'Its setting node-labels, if it is known', items: { type: string } }
         prefixes: { type: array, description: Subnets of its networks, items: { type: string } }
@@ -3434,10 +3467,30 @@ components:
       properties:
         token: { type: string, maxLength: 4096 }
         address: { type: string, description: Address of this host in a new cluster }
+        isUnchanged: { type: boolean, description: Whether this host was in the cluster already }
         formerHosts:
           type: array
           items: { type: string }
           description: After a recovery, the hosts whose addresses are reserved until they join or are evicted
+    LastingTokenSpec:
+      type: object
+      additionalProperties: false
+      properties:
+        temporarySeconds:
+          {
+            type: integer,
+            minimum: 60,
+            maximum: 2592000,
+            description: Its hosts join with this temporarySeconds,
+          }
+    LastingToken:
+      type: object
+      additionalProperties: false
+      required: [name, createdAt]
+      properties:
+        name: { type: string }
+        createdAt: { type: string, description: RFC 3339 }
+        temporarySeconds: { type: integer }
     MeshMember:
       type: object
       additionalProperties: false
@@ -3538,6 +3591,15 @@ components:
         host: { type: string, maxLength: 300, description: Name or address of a host of the cluster }
         address: { type: string, maxLength: 64, description: Address of this host in the cluster }
         skipCheck: { type: boolean, description: Join without checking ports and MTU }
+        replace:
+          { type: boolean, description: Evict a dead host that has the name or the address of this one }
+        temporarySeconds:
+          {
+            type: integer,
+            minimum: 60,
+            maximum: 2592000,
+            description: 'Run no etcd, and be evicted after this silence',
+          }
         force: { type: boolean, description: Join although the cluster's policy cuts an SSH connection }
     ClusterStatus:
       type: object
@@ -3547,6 +3609,7 @@ components:
         name: { type: string }
         managed: { type: boolean, description: Whether weir runs etcd itself }
         hosts: { type: integer }
+        hasNetworks: { type: boolean }
         state: { $ref: '#/components/schemas/Health' }
         message: { type: string, description: 'How many members of etcd can be lost, or what to do' }
         members: { type: array, items: { $ref: '#/components/schemas/StoreMember' } }
@@ -3722,6 +3785,7 @@ components:
           { type: boolean, description: Whether its certificate is unknown and cannot be revoked }
         meshPeers:
           { type: array, items: { type: string }, description: Connected clusters whose secrets it has }
+        lastingTokens: { type: array, items: { type: string }, description: The tokens that stay valid }
     JoinedCluster:
       type: object
       additionalProperties: false
@@ -3729,6 +3793,7 @@ components:
       properties:
         name: { type: string }
         address: { type: string, description: 'After joining, the address of this host in the cluster' }
+        isUnchanged: { type: boolean, description: Whether this host was in the cluster already }
         replacedRules:
           type: integer
           description: After joining, the number of this host's rules if the cluster has another policy

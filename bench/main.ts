@@ -11,6 +11,7 @@ import { blockXdp } from './block-xdp.ts';
 import { bridgesOn, bridgesStart, bridgesTraffic } from './bridges.ts';
 import { cniAdd } from './cni-add.ts';
 import { connectRate } from './connect-rate.ts';
+import { clusterJoins } from './cluster-joins.ts';
 import { convergence } from './convergence.ts';
 import { dnsDenial } from './dns-denial.ts';
 import { dnsLookups } from './dns-lookups.ts';
@@ -90,6 +91,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'mesh-round-trip': { run: meshRoundTrip, rounds: 21 },
   'mesh-new-container': { run: meshNewContainer, rounds: 21 },
   'mesh-scale': { run: meshScale, rounds: 1 },
+  'cluster-joins': { run: clusterJoins, rounds: 1 },
   convergence: { run: convergence, rounds: 100 },
   'floating-failover': { run: floatingFailover, rounds: 5 },
   'dns-denial': { run: dnsDenial, rounds: 9 },
@@ -140,7 +142,15 @@ const IPV4_ONLY = new Set([
   'ui',
   'page',
   ...['dockerd-restart', 'plugin-calls', 'published-port', 'service', 'service-count', 'between-hosts'],
-  ...['cluster-footprint', 'convergence', 'dns-denial', 'dns-rules', 'outside-stream', 'docker-api'],
+  ...[
+    'cluster-joins',
+    'cluster-footprint',
+    'convergence',
+    'dns-denial',
+    'dns-rules',
+    'outside-stream',
+    'docker-api',
+  ],
   'requests',
   'https',
   'first-request',

@@ -20,7 +20,7 @@ export interface Cluster {
   access: Access;
   /** Name of the cluster. */
   name: string;
-  /** URLs of the members of etcd. */
+  /** URLs of the members of etcd. This is the array of `access`, and it changes in place. */
   urls: string[];
   /** The shared store, in etcd. */
   store: Store;
@@ -43,7 +43,7 @@ export type Certificates = NonNullable<EtcdOptions['certificates']>;
 /** How this host reaches the shared store. */
 export interface Access {
   urls: string[];
-  /** URL of the etcd member on this host, if there is one. The client prefers it. */
+  /** The URL that an etcd member on this host has. The client prefers it while there is one. */
   nearest?: string;
   /** Name of the cluster, which is part of the prefix of all its keys. */
   cluster: string;

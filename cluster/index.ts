@@ -25,7 +25,7 @@ export {
 } from './mesh-settings.ts';
 export { Claims } from './claims/claims.ts';
 export { Confirmations } from './nodes/confirmations.ts';
-export { CONTAINERS, evict, HOSTS, isEvicted, readmit, watchEviction } from './nodes/eviction.ts';
+export { CONTAINERS, evict, HOSTS, isEvicted, readmit, TEMPORARY, watchEviction } from './nodes/eviction.ts';
 export {
   isRevoked,
   recordCertificate,
@@ -35,7 +35,7 @@ export {
 export type { KeyPair } from './certificates/keys.ts';
 export { loadSigning } from './certificates/load.ts';
 export type { Validity } from './certificates/root-issuer.ts';
-export { JOIN_PORT, serveJoins } from './managed/join-protocol.ts';
+export { BUSY, JOIN_PORT, serveJoins } from './managed/join-protocol.ts';
 export { answerCheck, checkPaths } from './managed/join-check.ts';
 export {
   clusterAnswers,
@@ -45,18 +45,27 @@ export {
   storedPolicyRevision,
   takeReserved,
 } from './managed/recovery.ts';
-export { admit, createToken, extend, keepAuthority, revokeTokens } from './managed/admission.ts';
+export {
+  admit,
+  createToken,
+  extend,
+  keepAuthority,
+  requireToken,
+  revokeTokens,
+} from './managed/admission.ts';
 export { keepAuthorityKey, renewExpired } from './managed/expiry.ts';
 export { validityProblem } from './certificates/validity.ts';
 export { ManagedCluster } from './managed/managed-cluster.ts';
 export type { Admitted } from './managed/managed-cluster.ts';
 export { CLIENT_PORT, hasEtcd, PEER_PORT } from './managed/etcd-process.ts';
 export { addressIn, closedPorts, findObstacle } from './managed/member-checks.ts';
-export { tokenExpiry, MESH_PREFIX as MESH_TOKEN_PREFIX } from './managed/token.ts';
+export { decodeToken, type Token, tokenExpiry, MESH_PREFIX as MESH_TOKEN_PREFIX } from './managed/token.ts';
 export { Turn } from './managed/members.ts';
 export { compareMembershipFiles } from './managed/membership-files.ts';
 export type { Membership, AdvertisedAddress } from './managed/membership.ts';
-export { hasBlock, IdentityBlocks } from './claims/identity-blocks.ts';
+export { firstWithName, hasBlock, IdentityBlocks } from './claims/identity-blocks.ts';
+export { createLastingToken, listLastingTokens, revokeLastingToken } from './managed/lasting-tokens.ts';
+export { Silence } from './nodes/silence.ts';
 export { Nodes } from './nodes/nodes.ts';
 export type { Node, NodeFacts } from './nodes/nodes.ts';
 export type { Outage } from './nodes/dead-host.ts';

@@ -75,9 +75,9 @@ function storeAccess(config: ClusterConfig, managed: ManagedCluster): Access | u
   const { membership } = managed;
   if (membership === undefined) return undefined;
   const certificates = certificatesIn(managed.folder.path);
-  const nearest = membership.etcd && { nearest: managed.clientUrl(membership.address) };
+  const nearest = managed.clientUrl(membership.address);
   const { urls: members, cluster: name } = membership;
-  return { urls: members, cluster: name, certificates, serverName: SERVER_NAME, ...nearest };
+  return { urls: members, cluster: name, certificates, serverName: SERVER_NAME, nearest };
 }
 
 /** Returns the prefix of all keys of a cluster. */

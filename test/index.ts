@@ -20,3 +20,4 @@ export { KubeCluster } from './lab/kube-cluster.ts';
 export { kubeProxyCommand, POD_IMAGE } from './lab/kube-node.ts';
 export { LabKubernetes } from './lab/kube.ts';
 export { turnBridges } from './lab/bridge-lab.ts';
+export { Fleet } from './lab/fleet.ts';

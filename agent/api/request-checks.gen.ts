@@ -91,6 +91,8 @@ const JoinRequest = c.object({
   host: c.text(1, 300),
   address: c.text(1, 64),
   skipCheck: c.orNull(c.boolean),
+  replace: c.orNull(c.boolean),
+  temporarySeconds: c.integer(60, 2592000),
   force: c.orNull(c.boolean),
 }, ['token']);
 const ClusterBackup = c.object({
@@ -122,6 +124,9 @@ const SandboxSpec = c.object({
   image: c.text(1, 1024),
   proxies: c.orNull(c.object({
 }, [], c.text())),
+}, []);
+const LastingTokenSpec = c.object({
+  temporarySeconds: c.integer(60, 2592000),
 }, []);
 const PagePassword = c.object({
   password: c.text(1, 1024),
@@ -452,6 +457,9 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
     query: {
       failed: c.single(c.flag),
     },
+  },
+  createLastingToken: {
+    body: LastingTokenSpec,
   },
   createToken: {
     query: {

@@ -1107,6 +1107,8 @@ export interface Node {
   name: string;
   /** Empty if the host has no uplink */
   address: string;
+  /** Whether it has joined as temporary, if it runs */
+  isTemporary?: boolean;
   /** Its setting node-labels, if it is known */
   labels?: string[];
   /** Subnets of its networks */
@@ -1353,8 +1355,20 @@ export interface JoinToken {
   token: string;
   /** Address of this host in a new cluster */
   address?: string;
+  /** Whether this host was in the cluster already */
+  isUnchanged?: boolean;
   /** After a recovery, the hosts whose addresses are reserved until they join or are evicted */
   formerHosts?: string[];
+}
+export interface LastingTokenSpec {
+  /** Its hosts join with this temporarySeconds */
+  temporarySeconds?: number;
+}
+export interface LastingToken {
+  name: string;
+  /** RFC 3339 */
+  createdAt: string;
+  temporarySeconds?: number;
 }
 export interface MeshMember {
   name: string;
@@ -1439,6 +1453,10 @@ export interface JoinRequest {
   address?: string;
   /** Join without checking ports and MTU */
   skipCheck?: boolean;
+  /** Evict a dead host that has the name or the address of this one */
+  replace?: boolean;
+  /** Run no etcd, and be evicted after this silence */
+  temporarySeconds?: number;
   /** Join although the cluster's policy cuts an SSH connection */
   force?: boolean;
 }
@@ -1447,6 +1465,7 @@ export interface ClusterStatus {
   /** Whether weir runs etcd itself */
   managed: boolean;
   hosts: number;
+  hasNetworks?: boolean;
   state: Health;
   /** How many members of etcd can be lost, or what to do */
   message: string;
@@ -1571,11 +1590,15 @@ export interface Eviction {
   hasValidCertificate: boolean;
   /** Connected clusters whose secrets it has */
   meshPeers?: string[];
+  /** The tokens that stay valid */
+  lastingTokens?: string[];
 }
 export interface JoinedCluster {
   name: string;
   /** After joining, the address of this host in the cluster */
   address?: string;
+  /** Whether this host was in the cluster already */
+  isUnchanged?: boolean;
   /** After joining, the number of this host's rules if the cluster has another policy */
   replacedRules?: number;
 }
@@ -2450,6 +2473,24 @@ export interface Operations {
     query: Record<string, never>;
     body: undefined;
     result: Authority;
+  };
+  createLastingToken: {
+    id: string;
+    query: Record<string, never>;
+    body: LastingTokenSpec;
+    result: JoinToken;
+  };
+  revokeLastingToken: {
+    id: string;
+    query: Record<string, never>;
+    body: undefined;
+    result: LastingToken[];
+  };
+  listLastingTokens: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: LastingToken[];
   };
   createToken: {
     id: undefined;

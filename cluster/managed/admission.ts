@@ -5,7 +5,7 @@
  * shared store, so any host can do this. The join server (join-protocol.ts) calls `admit` and `extend`.
  */
 import { randomBytes, X509Certificate } from 'node:crypto';
-import { UserError } from '../../base/core/index.ts';
+import { type api, UserError } from '../../base/core/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
 import { loadSigning } from '../certificates/load.ts';
@@ -16,15 +16,22 @@ import { etcdUrl } from './etcd-process.ts';
 import { JOIN_PORT } from './join-protocol.ts';
 import type { Admission, JoinRequest } from './join-protocol.ts';
 import type { Membership } from './membership.ts';
-import { encodeToken, tokenExpiry, certificateFingerprint } from './token.ts';
+import { encodeToken, type Token, tokenExpiry, certificateFingerprint } from './token.ts';
 
 /** The key of the cluster's certificate authority (CA) in the shared store. The value includes its private key. */
 const AUTHORITY = 'trust/authority';
 /** The key prefix of valid tokens. The SHA-256 hash of a token's secret follows, and the value has its expiry time. */
-const SECRETS = 'trust/secrets/';
+export const SECRETS = 'trust/secrets/';
 const TOKEN_MS = 86_400_000;
 /** Maximum number of hosts in a token. */
 const MAX_HOSTS = 5;
+
+export interface StoredToken {
+  /** In ms since 1970. */
+  expires: number;
+  /** Set for a token of lasting-tokens.ts. */
+  lasting?: api.LastingToken & { secret: string };
+}
 
 export async function authorityIn(store: Store): Promise<KeyPair> {
   return (await store.get(AUTHORITY))!.value as KeyPair;
@@ -35,34 +42,47 @@ export async function keepAuthority(store: Store, authority: KeyPair): Promise<v
   await store.create(AUTHORITY, authority);
 }
 
-/** Returns a new token for the next 24 hours. `hosts` are addresses of hosts of the cluster. */
+export function newSecret(): string {
+  return randomBytes(24).toString('base64url');
+}
+
+/** Returns the text of a token. `hosts` are addresses of hosts of the cluster. */
+export async function tokenText(
+  store: Store,
+  token: Omit<Token, 'authority' | 'hosts'> & { hosts: readonly string[] },
+): Promise<string> {
+  return encodeToken({
+    ...token,
+    authority: certificateFingerprint((await authorityIn(store)).certificate),
+    hosts: token.hosts.slice(0, MAX_HOSTS).map((host) => new URL(etcdUrl(host, JOIN_PORT)).host),
+  });
+}
+
+/** Returns a new token for the next 24 hours. */
 export async function createToken(
   store: Store,
   { cluster }: Membership,
   hosts: readonly string[],
 ): Promise<string> {
-  const secret = randomBytes(24).toString('base64url');
-  const { certificate } = await authorityIn(store);
-  await store.put(SECRETS + certificateFingerprint(secret), { expires: Date.now() + TOKEN_MS });
-  return encodeToken({
-    cluster,
-    secret,
-    authority: certificateFingerprint(certificate),
-    hosts: hosts.slice(0, MAX_HOSTS).map((host) => new URL(etcdUrl(host, JOIN_PORT)).host),
-  });
+  const secret = newSecret();
+  await store.put(SECRETS + certificateFingerprint(secret), {
+    expires: Date.now() + TOKEN_MS,
+  } satisfies StoredToken);
+  return tokenText(store, { cluster, secret, hosts });
 }
 
-/** Makes all tokens invalid. */
-export async function revokeTokens(store: Store): Promise<void> {
-  for (const { key } of await store.list(SECRETS)) await store.delete(key);
+/** Makes all tokens invalid, or all but the lasting ones. */
+export async function revokeTokens(store: Store, { keepsLasting = false } = {}): Promise<void> {
+  for (const { key, value } of await store.list(SECRETS))
+    if (!keepsLasting || (value as StoredToken).lasting === undefined) await store.delete(key);
 }
 
 /**
  * Rejects with UserError JOIN_REFUSED unless a secret is that of a valid token.
- * @error JOIN_REFUSED The cluster does not admit this host. A token is valid for 24 hours, and evicting any host makes
- * all tokens invalid; run `weir cluster token` on a host of the cluster for a new one. If another host has the same
- * name, set `node-name` on this one. The name of a host that is switched off stays reserved; if that host is lost for
- * good, run `weir cluster evict` for it.
+ * @error JOIN_REFUSED The cluster does not admit this host. An ordinary token is valid for 24 hours, and evicting any host makes
+ * it invalid; run `weir cluster token` on a host of the cluster for a new one. If another host has the same
+ * name, set `node-name` on this one. The name and the address of a host that is switched off stay reserved; if that
+ * host is lost for good, join with `--replace`.
  */
 export async function requireToken(store: Store, secret: string): Promise<void> {
   const found = await store.get(SECRETS + certificateFingerprint(secret));

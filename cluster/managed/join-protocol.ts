@@ -30,6 +30,8 @@ const MAX_CONNECTIONS = 100;
 /** Minimum time between two warnings about refused hosts. */
 const WARNING_MS = 10_000;
 
+/** The message of a host that cannot answer at present, as while etcd elects a leader. */
+export const BUSY = 'try again later';
 const POST = { method: 'POST', headers: { 'content-type': 'application/json' } };
 
 /**
@@ -47,6 +49,8 @@ export interface JoinRequest {
   address: string;
   /** Certificate signing request. */
   request: string;
+  /** Whether a dead host with this name or address may be evicted. */
+  replaces?: boolean;
 }
 
 export interface Admission {
@@ -108,14 +112,17 @@ async function joinHandler(options: JoinServerOptions): Promise<Express> {
     try {
       response.json(await isRevoked(request.params.serial));
     } catch {
-      response.status(503).json({ message: 'try again later' });
+      response.status(503).json({ message: BUSY });
     }
   });
   const warn = limitedWarning(log);
   const refuse = (request: Request, response: Response, error: unknown): void => {
     warn(request.socket.remoteAddress ?? '', error);
     const isRefusal = error instanceof UserError;
-    response.status(isRefusal ? 403 : 503).json({ message: isRefusal ? error.message : 'try again later' });
+    const isPending = isRefusal && error.code === 'JOIN_PENDING';
+    response
+      .status(isRefusal ? 403 : 503)
+      .json({ message: isRefusal ? error.message : BUSY, ...(isPending && { isPending }) });
   };
   const join = async (request: Request, response: Response): Promise<void> => {
     const body = (request.body ?? {}) as Partial<JoinRequest>;
@@ -285,6 +292,10 @@ async function read(response: IncomingMessage): Promise<string> {
 function bodyOrThrow(host: string, status: number | undefined, text: string): string {
   if (status === 200) return text;
   if (status === 404) throw new UnknownPath(`${host} does not know the request`);
-  const { message = `status ${status}` } = JSON.parse(text) as { message?: string };
+  const { message = `status ${status}`, isPending } = JSON.parse(text) as {
+    message?: string;
+    isPending?: true;
+  };
+  if (isPending) throw new UserError('JOIN_PENDING', `${host} does not admit this host yet: ${message}`);
   throw new UserError('JOIN_REFUSED', `${host} refuses this host: ${message}`);
 }

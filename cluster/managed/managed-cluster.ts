@@ -76,10 +76,10 @@ export class ManagedCluster {
   /** The addresses that the host firewall admits for now, because a path check with them is running before a join. */
   readonly visitors: string[] = [];
   /**
-   * Set while this host leaves the cluster: its member of etcd is not started again, and the agent does not restart.
+   * Set while this host leaves the cluster: its member of etcd is not started again.
    */
   isLeaving = false;
-  /** Set while this host evicts the only member of etcd: it becomes a member itself, and the agent does not restart. */
+  /** Set while this host evicts the only member of etcd: it becomes a member itself. */
   isTakingOver = false;
   /** Held while a command changes the cluster to which this host belongs. */
   readonly commands = new KeyedLock();
@@ -261,18 +261,34 @@ export class ManagedCluster {
    * Applies for admission to a cluster: sends the token's secret and a certificate signing request. It stores nothing,
    * so pass the result to `enter`.
    */
-  async apply({ host, authority, token }: Contact, { address, card }: AdvertisedAddress): Promise<Admitted> {
+  async apply(
+    { host, authority, token }: Contact,
+    { address, card }: AdvertisedAddress,
+    { replaces = false, temporarySeconds = 0 } = {},
+  ): Promise<Admitted> {
     const { node: name } = this.#options;
     const { cluster, secret } = token;
     const { createRequest } = await loadSigning();
     const { request, key } = await createRequest(name);
-    const wanted = { secret, name, address, request };
+    const wanted = { secret, name, address, request, ...(replaces && { replaces }) };
     const { certificate, urls, isEncrypted = false } = await requestAdmission(host, authority, wanted);
     return {
-      membership: { cluster, node: name, address, card, urls },
+      membership: {
+        cluster,
+        node: name,
+        address,
+        card,
+        urls,
+        ...(temporarySeconds > 0 && { temporarySeconds }),
+      },
       files: { authority, certificate, key },
       isEncrypted,
     };
+  }
+
+  /** Whether this host belongs to the cluster of a token, whether that is still valid or not. */
+  belongsTo({ authority }: Token): boolean {
+    return this.membership !== undefined && certificateFingerprint(this.ownPair().authority) === authority;
   }
 
   /** Stores the membership and the certificates, so that the agent's next start connects to the cluster. */
@@ -333,7 +349,7 @@ export class ManagedCluster {
     }, VISIT_MS).unref();
   }
 
-  /** Stores the client URLs of etcd's members, which the agent uses from its next start. */
+  /** Stores the client URLs of etcd's members, for the agent's next start. */
   async setUrls(urls: string[]): Promise<void> {
     await this.folder.write({ ...this.membership!, urls });
   }
@@ -391,7 +407,7 @@ export class ManagedCluster {
   }
 
   /**
-   * @error CLUSTER_EXISTS This host belongs to a cluster already, so it cannot create, join or restore one. Run
+   * @error CLUSTER_EXISTS This host belongs to another cluster already, or has another address or `--temporary` in this one. Run
    * `weir cluster leave` first. If you only want to [restore the
    * policy](../guides/operate-cluster.md#back-up-and-restore) from a backup, stay in the cluster and use
    * `weir policy import --replace-all`.

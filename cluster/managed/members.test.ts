@@ -243,9 +243,10 @@ for (const [condition, versions, calls, problem] of [
     assert.match(members.problem ?? '', problem);
   });
 
-test('a new member restarts with other URLs if the only member that it knows was removed', async () => {
+test('a new member uses other URLs, without a restart, if the only member that it knows was removed', async () => {
   const calls: string[] = [];
   const gone = (): Promise<never> => Promise.reject(new Error('no answer'));
+  const urls = ['https://a:2479'];
   const remaining = [memberAt('b', 'b'), { ...memberAt('c', 'c'), isLearner: true }];
   const members = new ClusterMembers(
     sketchOf<ClusterMembersOptions>({
@@ -259,10 +260,39 @@ test('a new member restarts with other URLs if the only member that it knows was
       nodes: { list: () => [{ name: 'b', address: 'b' }], isLost: () => false },
       etcd: { list: gone, promote: gone },
       openAt: async () => ({ list: async () => remaining, close: () => {} }),
-      ...{ turn, urls: ['https://a:2479'], log: silentLog, address: () => 'c', peers: () => new Map() },
+      ...{ turn, urls, log: silentLog, address: () => 'c', peers: () => new Map() },
       restart: () => calls.push('restart'),
     }),
   );
   await members.update();
-  assert.deepEqual(calls, ['https://b:2479', 'restart']);
+  assert.deepEqual([calls, urls], [['https://b:2479'], ['https://b:2479']]);
+});
+
+test('temporary hosts do not make a second host a member of etcd', async () => {
+  const hosts = [
+    { name: 'a', canStore: true },
+    { name: 'b', canStore: true },
+    { name: 'c', isTemporary: true as const },
+  ];
+  const added: string[] = [];
+  const members = new ClusterMembers(
+    sketchOf<ClusterMembersOptions>({
+      managed: {
+        ...{
+          membership: { node: 'b', address: 'b', urls: [] },
+          start: async () => {},
+          setUrls: async () => {},
+        },
+        ...{ becomeMember: async () => {}, peerUrl: ({ address }: Membership) => address },
+      },
+      nodes: { list: () => hosts, isLost: () => false },
+      etcd: { list: async () => [memberAt('a', 'a')], add: async (url: string) => void added.push(url) },
+      ...{ turn, urls: [], log: silentLog, address: () => 'b', obstacleOf: async () => undefined },
+    }),
+  );
+  await members.update();
+  assert.deepEqual(added, []);
+  hosts.push({ name: 'd', canStore: true });
+  await members.update();
+  assert.deepEqual(added, ['b']);
 });

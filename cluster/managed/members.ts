@@ -38,8 +38,8 @@ export interface ClusterMembersOptions {
   obstacleOf: (members: readonly EtcdMember[]) => Promise<string | undefined>;
   /** Opens another client like `etcd`, which connects to these URLs. */
   openAt: (urls: string[]) => Promise<EtcdMembership>;
-  /** The client URLs of etcd with which this agent has started. They change only with a restart. */
-  urls: readonly string[];
+  /** The client URLs of etcd that this agent uses. Its clients follow a change of this array. */
+  urls: string[];
   /** Returns the address of this host, or undefined if it has none. */
   address: () => string | undefined;
   /** Whether the user has configured the address that `address` returns. */
@@ -121,10 +121,15 @@ export class ClusterMembers {
     if (this.#isSettled()) this.#settled = { inputs, skipped: 0 };
   }
 
+  /** Whether three members are possible. Two would be worse than one, because both would have to run. */
+  get #hasEnoughHosts(): boolean {
+    return this.#options.nodes.list().filter(({ isTemporary }) => !isTemporary).length >= WANTED_MEMBERS;
+  }
+
   /** Whether etcd has the wanted number of voting members, all of their hosts run, and this host has nothing to change. */
   #isSettled(): boolean {
     const { managed, nodes } = this.#options;
-    const wanted = nodes.list().length >= WANTED_MEMBERS ? WANTED_MEMBERS : 1;
+    const wanted = this.#hasEnoughHosts ? WANTED_MEMBERS : 1;
     return (
       this.known.length === wanted &&
       this.known.every(({ name, isLearner }) => !isLearner && nodes.isPresent(name)) &&
@@ -155,7 +160,7 @@ export class ClusterMembers {
 
   /**
    * Returns whether all members that this agent connects to were removed from etcd. The agent can then change nothing
-   * until it restarts with the URLs of the present members.
+   * until it has the URLs of the present members.
    */
   #usesOnlyRemoved(members: readonly EtcdMember[]): boolean {
     return this.#isCutOff && !members.some(({ clientUrl }) => this.#options.urls.includes(clientUrl));
@@ -207,8 +212,7 @@ export class ClusterMembers {
       ({ name, isLearner }) => !isLearner && (name === node || !nodes.isLost(name)),
     );
     // A further member is needed if fewer voting members remain than the cluster should have.
-    const needsMember =
-      working.length < (nodes.list().length >= WANTED_MEMBERS ? WANTED_MEMBERS : members.length);
+    const needsMember = working.length < (this.#hasEnoughHosts ? WANTED_MEMBERS : members.length);
     const before = this.obstacle;
     if (etcd !== undefined || !needsMember) this.obstacle = undefined;
     else if (monotonicClock.now() < (this.#failed?.until ?? 0)) this.obstacle = this.#failed!.reason;
@@ -405,9 +409,8 @@ export class ClusterMembers {
   #isNext(membership: Membership, members: readonly EtcdMember[]): boolean {
     if (this.#options.managed.isTakingOver)
       return members.length === 1 && monotonicClock.now() >= (this.#failed?.until ?? 0);
-    const nodes = this.#options.nodes.list();
     if (
-      nodes.length < WANTED_MEMBERS ||
+      !this.#hasEnoughHosts ||
       members.length >= WANTED_MEMBERS ||
       members.some(({ isLearner }) => isLearner)
     )
@@ -421,30 +424,28 @@ export class ClusterMembers {
     return this.#options.nodes.list().find(({ name, canStore }) => canStore && !names.has(name))?.name;
   }
 
-  /**
-   * Stores the URLs of the members. The agent restarts to connect to a changed list: if the list has three members, or if
-   * none of the members that it uses answers or exists any more.
-   */
+  /** Makes the agent use the present members, now and after its next start. */
   async #updateUrls(membership: Membership, members: readonly EtcdMember[]): Promise<void> {
-    const { managed, urls: used, restart } = this.#options;
+    const { managed, urls: used } = this.#options;
     const voting = members.filter(({ isLearner, clientUrl }) => !isLearner && clientUrl !== '');
     const urls = voting.map(({ clientUrl }) => clientUrl).toSorted();
+    if (urls.length === 0) return;
+    used.splice(0, used.length, ...urls);
     if (urls.join() !== membership.urls.toSorted().join()) await managed.setUrls(urls);
-    const isNew = urls.join() !== used.toSorted().join();
-    const isUseless = this.#isCutOff || !used.some((url) => urls.includes(url));
-    if (isNew && !managed.isTakingOver && (urls.length >= WANTED_MEMBERS || isUseless)) restart();
   }
 }
 
-/** A lock in the shared store, so that members of etcd restart or move one after the other. */
+/** A lock in the shared store, so that hosts do something one after the other: by default, restart or move their etcd. */
 export class Turn {
+  readonly #key: string;
   readonly #store: Store;
   readonly #nodes: Pick<Nodes, 'isAbsent'>;
   readonly #node: string;
   /** Whether this host may hold the lock. True at first, because an earlier process may have taken it. */
   #mayHoldLock = true;
 
-  constructor(store: Store, nodes: Pick<Nodes, 'isAbsent'>, node: string) {
+  constructor(store: Store, nodes: Pick<Nodes, 'isAbsent'>, node: string, key = KEY) {
+    this.#key = key;
     this.#store = store;
     this.#nodes = nodes;
     this.#node = node;
@@ -452,17 +453,17 @@ export class Turn {
 
   /** Takes the lock. Resolves to false if another host holds it and still runs. */
   async take(): Promise<boolean> {
-    const found = await this.#store.get(KEY);
+    const found = await this.#store.get(this.#key);
     const holder = found?.value as string | undefined;
     if (holder !== undefined && holder !== this.#node && !this.#nodes.isAbsent(holder)) return false;
     this.#mayHoldLock = true;
-    return this.#store.compareAndSwap(KEY, this.#node, found?.revision ?? 0);
+    return this.#store.compareAndSwap(this.#key, this.#node, found?.revision ?? 0);
   }
 
   /** Releases the lock. Idempotent. */
   async release(): Promise<void> {
-    if (this.#mayHoldLock && (await this.#store.get(KEY))?.value === this.#node)
-      await this.#store.delete(KEY);
+    if (this.#mayHoldLock && (await this.#store.get(this.#key))?.value === this.#node)
+      await this.#store.delete(this.#key);
     this.#mayHoldLock = false;
   }
 }

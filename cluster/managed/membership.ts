@@ -18,6 +18,8 @@ export interface Membership {
    * interface.
    */
   card?: string | undefined;
+  /** Set for a temporary host: it runs no etcd, and the cluster evicts it after a silence of this time. */
+  temporarySeconds?: number;
   /** URLs of the members of etcd. */
   urls: string[];
   /**

@@ -15,14 +15,17 @@ export interface Token {
   authority: string;
   /** Proves the right to join. */
   secret: string;
+  /** Set for a lasting token. With `temporarySeconds`, its hosts join as temporary. */
+  lasting?: { temporarySeconds?: number };
 }
 
 const PREFIX = 'weir1-';
 /** The prefix of the tokens with which clusters connect to each other. */
 export const MESH_PREFIX = 'weirmesh1-';
 
-export function encodeToken({ cluster, hosts, authority, secret }: Token): string {
-  return PREFIX + Buffer.from(JSON.stringify([cluster, hosts, authority, secret])).toString('base64url');
+export function encodeToken({ cluster, hosts, authority, secret, lasting }: Token): string {
+  const parts = [cluster, hosts, authority, secret, ...(lasting ? [lasting.temporarySeconds ?? 0] : [])];
+  return PREFIX + Buffer.from(JSON.stringify(parts)).toString('base64url');
 }
 
 /**
@@ -43,10 +46,13 @@ export function decodeToken(text: string): Token {
   if (!text.startsWith(PREFIX)) throw invalid;
   try {
     const parts: unknown = JSON.parse(Buffer.from(text.slice(PREFIX.length), 'base64url').toString());
-    const [cluster, hosts, authority, secret] = parts as [string, string[], string, string];
+    const [cluster, hosts, authority, secret, seconds] = parts as [string, string[], string, string, unknown];
+    const lasting = typeof seconds === 'number' && {
+      lasting: seconds > 0 ? { temporarySeconds: seconds } : {},
+    };
     const texts = [cluster, authority, secret, ...hosts];
     if (texts.every((part) => typeof part === 'string' && part !== ''))
-      return { cluster, hosts, authority, secret };
+      return { cluster, hosts, authority, secret, ...lasting };
   } catch {
     // not JSON, or without a list of hosts
   }

@@ -14,6 +14,8 @@ const EVICTED = 'evicted/';
 /** Key prefixes of the records about containers and about the addresses of hosts. The name of the host follows. */
 export const CONTAINERS = 'containers/';
 export const HOSTS = 'hosts/';
+/** The key prefix of temporary hosts. The value has the `seconds` of silence after which the host is evicted. */
+export const TEMPORARY = 'temporary/';
 
 /**
  * Deletes all claims and records of a host. Resolves to false if it has none. If the host runs with another name now, it
@@ -29,6 +31,7 @@ export async function evict(store: Store, name: string): Promise<boolean> {
   for (const { key } of records) await store.delete(key);
   await releaseClaims(store, name, claims);
   await store.delete(NODES + name);
+  await store.delete(TEMPORARY + name);
   return true;
 }
 

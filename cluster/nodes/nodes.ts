@@ -25,6 +25,8 @@ export interface NodeFacts {
   subnets: string[];
   /** Whether it can run a member of etcd. */
   canStore: boolean;
+  /** Whether it has joined as temporary. */
+  isTemporary?: true;
   /** The reason why it cannot run a member, although it has etcd and the cluster needs one. */
   obstacle?: string;
 }

@@ -31,7 +31,7 @@ import {
   servicesSubsystem,
 } from '../../network/feature.ts';
 import { type Extensions, namedService } from '../../network/index.ts';
-import type { MembershipHooks } from './cluster/commands.ts';
+import type { MembershipHooks } from './cluster/sources.ts';
 import { encryptionRoutes, openEncryptionReports } from './cluster/encryption.ts';
 import { openProbing } from './cluster/health.ts';
 import { awaitHosts } from './cluster/hosts-behind.ts';
@@ -210,6 +210,7 @@ export const clusterSyncSubsystem = defineSubsystem({
   name: 'cluster',
   needs: [
     storeSubsystem,
+    auditLogSubsystem,
     clusterSubsystem,
     identitiesSubsystem,
     networksSubsystem,

@@ -70,7 +70,7 @@ managed.test(
       'finds it by mDNS',
     );
     const again = await second!.attemptWeir('cluster', 'join', token);
-    assert.match(again.stderr, /belongs to cluster default already/);
+    assert.deepEqual([again.code, /belongs to cluster default already/.test(again.stdout)], [0, true]);
     await createOnAll([third!, host, second!], 'shop');
     await createOnAll(cluster.hosts, 'old');
     const db = await start(second!, 'db', { network: 'shop' });

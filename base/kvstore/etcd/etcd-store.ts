@@ -19,9 +19,9 @@ import { Recovery } from './recovery.ts';
 import { EtcdWatch } from './watch.ts';
 
 export interface EtcdOptions {
-  /** URLs of members, such as "https://10.0.0.5:2379". */
+  /** URLs of members, such as "https://10.0.0.5:2379". Open clients follow a change of this array. */
   urls: string[];
-  /** The URL in `urls` of the member on this host, if any. It is preferred, because other hosts may become unreachable. */
+  /** The URL that a member on this host has. While it is in `urls`, it is preferred, because other hosts may become unreachable. */
   nearest?: string;
   /** Prefix of all keys, such as "/weir/". */
   prefix: string;
@@ -116,6 +116,34 @@ export function clientOptions(
   };
 }
 
+/** The library's private list of its connections, one for each member. It has no call that changes them. */
+interface Pool {
+  hosts: { resetAllServices(): void }[];
+}
+
+function poolOf(client: Etcd3): Pool {
+  return (client as unknown as { pool: Pool }).pool;
+}
+
+/** Returns a client that follows the changes of `options.urls`. Its watches and leases continue. */
+export function openClient(
+  options: Omit<EtcdOptions, 'prefix' | 'log'>,
+  members = new Members(options.urls, options.nearest),
+): Etcd3 {
+  const { urls } = options;
+  const client = new Etcd3(clientOptions(options, members));
+  const known = new Map(poolOf(client).hosts.map((host, at) => [urls[at]!, host]));
+  const hosts = (): Pool['hosts'] => {
+    for (const [url, host] of known) if (!urls.includes(url) && known.delete(url)) host.resetAllServices();
+    // A client connects only at its first request, so this one is just a way to make the entry.
+    for (const url of urls.filter((each) => !known.has(each)))
+      known.set(url, poolOf(new Etcd3(clientOptions({ ...options, urls: [url] }, members))).hosts[0]!);
+    return [...known.values()];
+  };
+  Object.defineProperty(poolOf(client), 'hosts', { get: hosts });
+  return client;
+}
+
 export class EtcdStore implements Store {
   readonly #client: Etcd3;
   readonly #members: Members;
@@ -133,7 +161,7 @@ export class EtcdStore implements Store {
   constructor(options: EtcdOptions) {
     this.#options = options;
     this.#members = new Members(options.urls, options.nearest);
-    this.#client = new Etcd3(clientOptions(options, this.#members));
+    this.#client = openClient(options, this.#members);
     this.#keys = this.#client.namespace(options.prefix);
   }
 

@@ -169,3 +169,17 @@ test('a watch gets what it has missed in an outage, although etcd is 600 ms away
   [server.maxBytes, server.roundTripMs] = [Infinity, 600];
   await until('the change arrives', () => events.includes('withdrawn'));
 });
+
+test('a store follows a change of its URLs, with its watches and leases', async (t) => {
+  const urls = [server.url];
+  const store = new EtcdStore({ urls, prefix: '/moved/', log: silentLog });
+  t.after(() => store.close());
+  const [lease, keys] = [await store.lease(60), [] as string[]];
+  store.watch('', (event) => keys.push(event.type === 'put' ? event.entry.key : event.type));
+  await until('the watch has begun', () => keys.length > 0);
+  urls.splice(0, 1, 'http://127.0.0.1:1');
+  await assert.rejects(store.probe(), /127.0.0.1:1/);
+  urls.splice(0, 1, server.directUrl);
+  await eventually(() => store.put('leased', 1, { lease }));
+  await until('the watch has the change', () => keys.includes('leased'));
+});

@@ -25,21 +25,24 @@ interface Pause {
 export class Members {
   /** A number that changes while requests fail, so that they use a new connection. */
   connection = 0;
-  readonly #pauses: Map<string, Pause>;
+  readonly #urls: readonly string[];
+  readonly #pauses = new Map<string, Pause>();
   /** The durations of the last answered requests, by member. */
   readonly #durations = new Map<string, number[]>();
   readonly #nearest: string | undefined;
 
-  /** Takes the URLs of all members. The member at `nearest` gets all requests as long as it answers. */
+  /** Takes the URLs of all members, which may change in place. The member at `nearest` gets all requests as long as it answers. */
   constructor(urls: readonly string[], nearest?: string) {
     this.#nearest = nearest;
-    this.#pauses = new Map(urls.map((url) => [url, { until: 0, ms: 0 }]));
+    this.#urls = urls;
   }
 
   /** The round trip to the slowest member that may get the next request. It is 0 until one has answered. */
   get roundTripMs(): number {
-    const usesNearest = this.#pauses.get(this.#nearest ?? '')?.ms === 0;
-    const used = [...this.#durations].filter(([url]) => !usesNearest || url === this.#nearest);
+    const usesNearest = this.#pauseOf(this.#nearest)?.ms === 0;
+    const used = [...this.#durations].filter(([url]) =>
+      usesNearest ? url === this.#nearest : this.#urls.includes(url),
+    );
     return Math.max(0, ...used.map(([, durations]) => Math.min(...durations)));
   }
 
@@ -63,11 +66,12 @@ export class Members {
    * member.
    */
   async #execute<T>(url: string, task: (context: IDefaultPolicyContext) => PromiseLike<T> | T): Promise<T> {
-    const pause = this.#pauses.get(url)!;
+    const pause = this.#pauseOf(url);
+    if (pause === undefined) throw new BrokenCircuitError(`${url} is no member any more`);
     const now = monotonicClock.now();
-    const hasOther = [...this.#pauses.values()].some(({ until }) => until <= now);
+    const hasOther = this.#urls.some((other) => this.#pauseOf(other)!.until <= now);
     if (pause.until > now && hasOther) throw new BrokenCircuitError(`${url} has failed before`);
-    const nearest = this.#nearest === undefined ? undefined : this.#pauses.get(this.#nearest);
+    const nearest = this.#pauseOf(this.#nearest);
     if (nearest !== undefined && nearest !== pause && nearest.until <= now)
       throw new BrokenCircuitError(`${this.#nearest} is nearer than ${url}`);
     try {
@@ -85,6 +89,13 @@ export class Members {
       }
       throw error;
     }
+  }
+
+  /** Returns undefined unless the URL is that of a present member. */
+  #pauseOf(url = ''): Pause | undefined {
+    if (!this.#urls.includes(url)) return undefined;
+    if (!this.#pauses.has(url)) this.#pauses.set(url, { until: 0, ms: 0 });
+    return this.#pauses.get(url);
   }
 
   #measure(url: string, result: unknown, ms: number): void {

@@ -4,7 +4,7 @@
  */
 import { Etcd3 } from 'etcd3';
 import { describeError, HostError } from '../../core/index.ts';
-import { clientOptions } from './etcd-store.ts';
+import { clientOptions, openClient } from './etcd-store.ts';
 import type { EtcdOptions } from './etcd-store.ts';
 
 export interface EtcdMember {
@@ -50,7 +50,7 @@ export class EtcdMembership {
 
   constructor(options: Omit<EtcdOptions, 'prefix' | 'log'>) {
     this.#options = options;
-    this.#client = new Etcd3(clientOptions(options));
+    this.#client = openClient(options);
   }
 
   async list(): Promise<EtcdMember[]> {

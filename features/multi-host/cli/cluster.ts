@@ -11,6 +11,7 @@ import {
   type Client,
   CommandError,
   type Context,
+  type Io,
   type OutputOptions,
   show,
   table,
@@ -19,9 +20,12 @@ import {
 import type { api } from '../../../base/core/index.ts';
 import { FORCE_HELP } from '../../../network/cli.ts';
 import { addEncryption, encryptNewCluster } from './encryption.ts';
+import { addToken, joinText, temporarySeconds } from './tokens.ts';
 
 const START_MS = 60_000;
 const RETRY_MS = 200;
+/** For how long, and at which interval, a join is repeated while the agent says that it may succeed later. */
+const PENDING = { forMs: 300_000, everyMs: 2_000 };
 const ADDRESS = '--address <ip>';
 const ADDRESS_HELP = 'address at which other hosts reach this one (default: that of the default route)';
 
@@ -108,12 +112,8 @@ function addBackup(group: Command, context: Context): void {
     });
 }
 
-function joinText(token: string): string {
-  return `On other hosts, within 24 hours:\n\n    weir cluster join ${token}\n`;
-}
-
-function createdText({ token, address }: api.JoinToken): string {
-  return `This host is a cluster now, with address ${address}. ${joinText(token)}`;
+function createdText({ token, address, isUnchanged }: api.JoinToken): string {
+  return `This host ${isUnchanged ? 'is in a cluster already' : 'is a cluster now'}, with address ${address}. ${joinText(token)}`;
 }
 
 function recoveredText({ token, address, formerHosts = [] }: api.JoinToken): string {
@@ -142,21 +142,6 @@ function addRecover(group: Command, context: Context): void {
     });
 }
 
-function addToken(group: Command, context: Context): void {
-  const print = (query: { rotate?: true }) => async (_options: object, command: Command) => {
-    const { token } = await context.client(command).call('createToken', { query });
-    context.io.out(joinText(token));
-  };
-  const token = group
-    .command('token')
-    .description('print the command with which other hosts join')
-    .action(print({}));
-  token
-    .command('rotate')
-    .description('make all earlier tokens invalid, and print a new one')
-    .action(print({ rotate: true }));
-}
-
 function addStatus(group: Command, context: Context): void {
   withOutput(group.command('status'))
     .description('show the etcd members of the cluster, and whether they have a quorum')
@@ -172,13 +157,17 @@ function addEvict(group: Command, context: Context): void {
     .description('remove a host that cannot leave the cluster itself')
     .argument('<host>', 'name of the host')
     .action(async (host: string, _options: object, command: Command) => {
-      const { hasValidCertificate, meshPeers } = await context
+      const { hasValidCertificate, meshPeers, lastingTokens } = await context
         .client(command)
         .call('evictMember', { id: host });
       context.io.out(`${host} does not belong to the cluster any more\n`);
       if (meshPeers !== undefined)
         context.io.err(
           `Warning: it has the secrets of the connections with ${meshPeers.join(', ')}. If it may be in other hands, run \`weir mesh disconnect\` and connect again.\n`,
+        );
+      if (lastingTokens !== undefined)
+        context.io.err(
+          `Warning: it can join again if it has one of the tokens ${lastingTokens.join(', ')}. If it may be in other hands, run \`weir cluster token revoke\`.\n`,
         );
       if (hasValidCertificate)
         context.io.err(
@@ -202,31 +191,71 @@ function addInit(group: Command, context: Context): void {
     });
 }
 
+/** Repeats a join while it is pending, and prints each new reason once. */
+async function joinWhenPossible(
+  io: Io,
+  attempt: () => Promise<api.JoinedCluster>,
+): Promise<api.JoinedCluster> {
+  let reason: string | undefined;
+  for (const end = performance.now() + PENDING.forMs; ; await sleep(PENDING.everyMs))
+    try {
+      return await attempt();
+    } catch (error) {
+      // The agent of an evicted host restarts between two attempts, and an error without a code is from that.
+      const isPending =
+        error instanceof CommandError && (error.code ?? (reason && 'JOIN_PENDING')) === 'JOIN_PENDING';
+      if (!isPending || performance.now() > end || io.interrupted.aborted) throw error;
+      if (error.code !== undefined && error.message !== reason)
+        io.err(`Waiting: ${(reason = error.message)}\n`);
+    }
+}
+
+/** Waits until Docker has the cluster's networks, because Compose would otherwise create its own of the same names. */
+async function awaitNetworks(io: Io, client: Client): Promise<void> {
+  for (const end = performance.now() + START_MS; performance.now() < end; await sleep(RETRY_MS)) {
+    const status = await client.call('getCluster').catch(() => undefined);
+    if (status !== undefined && (status.hasNetworks !== false || status.state === 'failure')) return;
+  }
+  io.err("Warning: this host does not have the cluster's networks yet; see `weir status`.\n");
+}
+
 function addJoin(group: Command, context: Context): void {
-  type Options = AddressOption & { skipCheck?: true; force?: true };
+  type Options = AddressOption & { skipCheck?: true; force?: true; replace?: true; temporary?: number };
   group
     .command('join')
     .description('join a cluster; its policy replaces that of this host')
     .argument('<token>', 'token of `weir cluster init` or `weir cluster token`')
     .argument('[host]', 'name or address of a host of the cluster, if those in the token do not answer')
     .option(ADDRESS, 'address at which other hosts reach this one (default: the one that leads to them)')
+    .option(
+      '--temporary <time>',
+      'run no etcd, and be evicted after a silence of this time, such as 10m',
+      temporarySeconds,
+    )
+    .option('--replace', 'evict a dead host that has the name or the address of this one')
     .option('--skip-check', 'join without checking ports and MTU')
     .option('--force', FORCE_HELP)
     .action(async (token: string, host: string | undefined, options: Options, command: Command) => {
-      const client = context.client(command);
-      const {
-        name,
-        address,
-        replacedRules = 0,
-      } = await client.call('joinCluster', {
-        body: { token, host, address: options.address, skipCheck: options.skipCheck, force: options.force },
-      });
-      await restarted(client);
-      context.io.out(`This host belongs to cluster ${name} now, with address ${address}\n`);
+      const [{ io }, client] = [context, context.client(command)];
+      const { skipCheck, force, replace, temporary } = options;
+      const body = {
+        token: token.trim(),
+        host,
+        address: options.address,
+        skipCheck,
+        force,
+        replace,
+        temporarySeconds: temporary,
+      };
+      const joined = await joinWhenPossible(io, () => client.call('joinCluster', { body }));
+      const { name, address, replacedRules = 0, isUnchanged } = joined;
+      if (!isUnchanged) await restarted(client);
+      await awaitNetworks(io, client);
+      io.out(
+        `This host belongs to cluster ${name} ${isUnchanged ? 'already' : 'now'}, with address ${address}\n`,
+      );
       if (replacedRules > 0)
-        context.io.err(
-          `Warning: the policy of the cluster has replaced the ${replacedRules} rules of this host.\n`,
-        );
+        io.err(`Warning: the policy of the cluster has replaced the ${replacedRules} rules of this host.\n`);
     });
 }
 

@@ -59,14 +59,14 @@ const nodes: ListCommand<'listNodes'> = {
   human: (items) =>
     table(
       ['NAME', 'ADDRESS', 'STATE', 'ROUTING', 'VERSION', 'POLICY REVISION', ''],
-      items.map(({ name, address, state, routing, version, revision, local }) => [
+      items.map(({ name, address, state, routing, version, revision, local, isTemporary }) => [
         name,
         address,
         state,
         routing,
         version,
         revision === 0 ? 'unknown' : revision,
-        local ? 'this host' : '',
+        [...(isTemporary ? ['temporary'] : []), ...(local ? ['this host'] : [])].join(', '),
       ]),
     ),
 };

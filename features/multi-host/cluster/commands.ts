@@ -12,101 +12,41 @@ import {
   cidrContains,
   describeError,
   distantTimeout,
-  HostError,
-  type Log,
   parseCidr,
   UserError,
 } from '../../../base/core/index.ts';
-import { hostAndPort } from '../../../base/feature/index.ts';
-import { openEtcdMembership, type Store } from '../../../base/kvstore/index.ts';
+import { openEtcdMembership } from '../../../base/kvstore/index.ts';
 import {
-  type Admitted,
+  addressIn,
   BACKED_UP,
-  checkPaths,
-  type Cluster,
+  createLastingToken,
   createToken,
+  decodeToken,
   FORMAT_VERSION,
-  hasEtcd,
-  isUnreadable,
   keepAuthority,
-  type ManagedCluster,
   type Membership,
-  openShared,
   type AdvertisedAddress,
   keyPrefix,
   prepare,
   withRetries,
   revokeCertificates,
   revokeTokens,
-  SERVER_NAME,
-  takeReserved,
+  TEMPORARY,
 } from '../../../cluster/index.ts';
-import type { Datapath } from '../../../network/datapath/index.ts';
-import type { Networks, NetworkSpecs } from '../../../network/endpoint/index.ts';
-import {
-  addressOfNode,
-  hasAddress,
-  mdnsAddresses,
-  PENDING_KEY,
-  type PolicyRepository,
-} from '../../../network/index.ts';
-import type { ServiceRegistry } from '../../../network/service/index.ts';
-import type { NetworkConfig } from '../../../network/settings.ts';
-import type { ClusterContainers } from '../containers/containers.ts';
-import { removeStaleCopies } from '../definitions/networks.ts';
-import type { Encryption } from '../encryption/encryption.ts';
-import type { ClusterHosts } from '../hosts.ts';
+import { addressOfNode, PENDING_KEY } from '../../../network/index.ts';
 import { requireCluster } from './cluster-view.ts';
 import { evictHost, removeMember } from './evict-host.ts';
 import { chooseAdvertisedAddress } from './advertised-address.ts';
+import { confirmMembership, joinCluster, openStoreOf } from './join.ts';
 import { collectRemains, requireLost, withRecoveryHint } from './recovery.ts';
+import type { Sources } from './sources.ts';
 
 /** Delay before the agent restarts, so that the client gets the response. */
 export const RESTART_MS = 100;
-/** Timeout for etcd to answer a new host. */
-const JOIN_MS = 5_000;
 /** Time limit for leaving a cluster that may not answer. */
 const LEAVE_MS = 5_000;
-/** The error codes that `join` passes on to the user. It reports most other failures as CLUSTER_UNREACHABLE. */
-const JOIN_REFUSALS = ['HOST_LOCKOUT', 'FIREWALL_LOST', 'PROTECTION_LOST', 'FLOATING_EXISTS', 'JOIN_REFUSED'];
 const LEAVE = 'leave it first with `weir cluster leave`';
 const RESTORE = `restore its policy with \`weir policy import --replace-all BACKUP\`, or ${LEAVE}`;
-
-/** What other features do when this host enters or leaves a cluster. */
-export interface MembershipHooks {
-  /**
-   * Checks that throw if the change would do harm, as when the new policy's host firewall would cut an SSH connection.
-   * They are skipped with `--force`.
-   */
-  guards: {
-    checkRestore?(backup: api.ClusterBackup): void;
-    checkJoin(shared: Store): Promise<void>;
-    checkLeave?(): void;
-  }[];
-  /**
-   * Hooks for data of this host that moves into the shared store, such as ranges of floating addresses: `requireJoinable`
-   * checks it, and `share` copies it.
-   */
-  data: Record<'requireJoinable' | 'share', (local: Store, shared: Store) => Promise<void>>[];
-}
-
-interface Sources {
-  config: NetworkConfig;
-  log: Log;
-  restart?: () => void;
-  store: Store;
-  datapath: Datapath;
-  policy: PolicyRepository;
-  membershipHooks: MembershipHooks;
-  networks: Networks;
-  services: ServiceRegistry;
-  networkSpecs: NetworkSpecs;
-  cluster: Cluster | undefined;
-  managed: ManagedCluster;
-  containers: ClusterContainers | undefined;
-  hosts: ClusterHosts | undefined;
-  encryption: Encryption | undefined;
-}
 
 export class ClusterCommands {
   readonly #parts: Sources;
@@ -115,7 +55,7 @@ export class ClusterCommands {
     this.#parts = parts;
   }
 
-  /** Creates a cluster with this host, and with the entries of a backup. Returns a token for others. */
+  /** Creates a cluster with this host, and with the entries of a backup. Returns a token for others, also if the cluster exists. */
   init({
     address,
     backup,
@@ -126,6 +66,12 @@ export class ClusterCommands {
     force?: boolean;
   }): Promise<api.JoinToken> {
     return this.#serially(async () => {
+      const { membership } = this.#parts.managed;
+      const isSame =
+        membership?.cluster === this.#parts.config.clusterName &&
+        (address ?? membership.address) === membership.address;
+      if (isSame && backup === undefined && this.#parts.cluster !== undefined)
+        return { ...(await this.token({ rotate: false })), address: membership.address, isUnchanged: true };
       this.#requireNoCluster(backup === undefined ? LEAVE : RESTORE);
       if (backup !== undefined && force !== true)
         for (const guard of this.#parts.membershipHooks.guards) guard.checkRestore?.(backup);
@@ -167,7 +113,7 @@ export class ClusterCommands {
     const { managed, config, policy, store: local } = this.#parts;
     const authority = await managed.init(cluster, advertised, config.nodeName);
     const membership = managed.membership!;
-    const store = await this.#openStore({ membership, files: managed.ownPair() });
+    const store = await openStoreOf({ membership, files: managed.ownPair() }, this.#parts.log);
     try {
       await prepare(this.#parts, { local, shared: store });
       await keepAuthority(store, authority);
@@ -185,70 +131,16 @@ export class ClusterCommands {
     }
   }
 
+  /** Joins the cluster of a token. Changes nothing if this host belongs to it already. */
   join(request: api.JoinRequest): Promise<api.JoinedCluster> {
     return this.#serially(async () => {
-      const {
-        membershipHooks: hooks,
-        log,
-        managed,
-        networks,
-        networkSpecs,
-        policy,
-        store: local,
-      } = this.#parts;
+      const token = decodeToken(request.token);
+      if (this.#parts.managed.belongsTo(token)) return confirmMembership(this.#parts, request, token);
       this.#requireNoCluster();
-      const admitted = await this.#getAdmitted(request);
-      const { urls, cluster, node, address } = admitted.membership;
-      const store = await this.#openStore(admitted);
-      let replacedRules: number;
-      try {
-        await withRetries(() => store.probe(), JOIN_MS);
-        if (request.force !== true) for (const guard of hooks.guards) await guard.checkJoin(store);
-        for (const data of hooks.data) await data.requireJoinable(local, store);
-        const id = await prepare(this.#parts, { local, shared: store }, JOIN_MS);
-        for (const data of hooks.data) await data.share(local, store);
-        // If this host joins again after `weir cluster recover` on another host, the cluster has kept the addresses of
-        // its containers reserved under its name. This turns these reservations into the host's own claims.
-        await takeReserved(store, { id, name: node });
-        // A failure here must not end the join: the host has its claims now, and the count is only for a warning.
-        replacedRules = await policy.countReplaced(store).catch(() => 0);
-        await removeStaleCopies({ shared: store, networks, docker: networkSpecs, log });
-      } catch (cause) {
-        if (isUnreadable(cause) || (cause instanceof UserError && JOIN_REFUSALS.includes(cause.code)))
-          throw cause;
-        throw new HostError('CLUSTER_UNREACHABLE', `the data of cluster ${cluster} does not answer`, {
-          cause,
-          hint: `this host must reach ${urls.join(' and ')}: open the TCP port; if the address is behind NAT, connect the hosts with a VPN`,
-        });
-      } finally {
-        await store.close();
-      }
-      await managed.enter(admitted);
+      const joined = await joinCluster(this.#parts, request, token);
       this.#restart();
-      return { name: cluster, address, replacedRules };
+      return joined;
     });
-  }
-
-  /** Finds the cluster, requests admission, and checks the network. */
-  async #getAdmitted({ token, host, address, skipCheck }: api.JoinRequest): Promise<Admitted> {
-    const { config, datapath, managed } = this.#parts;
-    const contact = await managed.find(token, {
-      preferred: host === undefined ? undefined : hostAndPort(host),
-      seeds: config.join,
-      addresses: mdnsAddresses(this.#parts),
-    });
-    const advertised = chooseAdvertisedAddress(this.#parts, { address, source: contact.source });
-    const admitted = await managed.apply(contact, advertised);
-    if (skipCheck !== true)
-      await checkPaths(contact, {
-        ...admitted.membership,
-        mtu: datapath.hosts.interfaceOf(advertised.address).mtu,
-        isTranslated: !hasAddress(this.#parts, advertised.address),
-        hasEtcd: hasEtcd(),
-        isEncrypted: admitted.isEncrypted === true,
-        welcome: (other) => managed.welcome(other),
-      });
-    return admitted;
   }
 
   /** Returns a new token for other hosts. With `rotate`, all earlier ones become invalid. */
@@ -256,9 +148,24 @@ export class ClusterCommands {
     const { cluster } = this.#parts;
     const membership = this.#membership();
     if (rotate) await revokeTokens(cluster!.store);
-    const addresses = cluster!.nodes.list().map(({ address }) => address);
-    const hosts = [...new Set([membership.address, ...addresses])].filter((address) => address !== '');
+    const hosts = [...new Set([membership.address, ...this.#lastingAddresses()])];
     return { token: await createToken(cluster!.store, membership, hosts) };
+  }
+
+  /** Returns the lasting token with this name, and creates it if need be. */
+  async lastingToken(wanted: Omit<api.LastingToken, 'createdAt'>): Promise<api.JoinToken> {
+    const membership = this.#membership();
+    const { store } = requireCluster(this.#parts);
+    return { token: await createLastingToken(store, membership, this.#lastingAddresses(), wanted) };
+  }
+
+  /** Returns the addresses of the hosts that are likely to stay: first the members of etcd, and none that is temporary. */
+  #lastingAddresses(): string[] {
+    const { urls, nodes } = requireCluster(this.#parts);
+    const others = nodes
+      .list()
+      .flatMap(({ address, isTemporary }) => (isTemporary || address === '' ? [] : address));
+    return [...new Set([...urls.map(addressIn), ...others])];
   }
 
   /**
@@ -361,6 +268,7 @@ export class ClusterCommands {
       () => withRetries(() => hosts!.withdraw()),
       () => withRetries(() => cluster!.claims.releaseAll(isUnused)),
       () => withRetries(() => cluster!.nodes.withdraw()),
+      () => withRetries(async () => void (await cluster!.store.delete(TEMPORARY + config.nodeName))),
       () => withRetries(async () => void (await revokeCertificates(cluster!.store, config.nodeName))),
     ];
     for (const step of steps)
@@ -384,17 +292,6 @@ export class ClusterCommands {
     } finally {
       etcd.close();
     }
-  }
-
-  #openStore({ membership, files }: Admitted): Promise<Store> {
-    const { authority, certificate, key } = files;
-    const certificates = {
-      authority: Buffer.from(authority),
-      certificate: Buffer.from(certificate),
-      key: Buffer.from(key),
-    };
-    const { urls, cluster } = membership;
-    return openShared({ urls, cluster, certificates, serverName: SERVER_NAME }, this.#parts.log);
   }
 
   /** Runs one membership command at a time. A second command waits, and then sees the result of the first one. */

@@ -1,6 +1,6 @@
 /**
  * Runs `weir cluster evict HOST`, which removes a host that cannot leave the cluster itself, for example because it is
- * broken. It removes the host's member of etcd, and revokes its certificates and all join tokens. It then deletes the
+ * broken. It removes the host's member of etcd, and revokes its certificates and the ordinary join tokens. It then deletes the
  * host's data in etcd: the records of its containers and addresses, and its "claims", which are the identity numbers
  * and slices of subnets that were reserved for it. If that host runs the only member of etcd, etcd first moves to this
  * host.
@@ -17,6 +17,7 @@ import {
   evict,
   hasBlock,
   hasEtcd,
+  listLastingTokens,
   type ManagedCluster,
   openShared,
   withRetries,
@@ -34,18 +35,30 @@ interface Sources {
   log: Log;
 }
 
-/** Rejects with UserError NODE_NOT_FOUND or CLUSTER_NEEDS_HOST. */
-export async function evictHost(sources: Sources, name: string): Promise<api.Eviction> {
+/**
+ * Rejects with UserError NODE_NOT_FOUND or CLUSTER_NEEDS_HOST. `keepsTokens` is for the routine removal of a dead host, which
+ * must not make the token of the next one invalid.
+ */
+export async function evictHost(
+  sources: Sources,
+  name: string,
+  { keepsTokens = false } = {},
+): Promise<api.Eviction> {
   const { cluster, managed } = sources;
   const isManaged = managed.membership !== undefined;
+  const mayStore = hasEtcd() && managed.membership?.temporarySeconds === undefined;
   const etcd = await openEtcdMembership(cluster.access);
   try {
     const members = isManaged ? await etcd.list() : [];
     const member = members.find((each) => each.name === name);
-    if (member !== undefined && !hasOtherVoter(members, member) && hasEtcd())
+    if (member !== undefined && !hasOtherVoter(members, member) && mayStore)
       return await takeOver(sources, etcd, member);
     if (member !== undefined) await removeMember(etcd, member);
-    return await removeRecords(cluster.store, name, { isManaged, wasMember: member !== undefined });
+    return await removeRecords(cluster.store, name, {
+      isManaged,
+      wasMember: member !== undefined,
+      keepsTokens,
+    });
   } finally {
     etcd.close();
   }
@@ -77,13 +90,13 @@ async function takeOver(
 }
 
 /**
- * Revokes a host's certificates and all tokens, and deletes its data from the shared store. `isManaged` is true if weir
+ * Revokes a host's certificates and the ordinary tokens, and deletes its data from the shared store. `isManaged` is true if weir
  * runs etcd. The result has `hasValidCertificate` if no certificate of the host was on record to be revoked.
  */
 async function removeRecords(
   store: Store,
   name: string,
-  { isManaged, wasMember }: { isManaged: boolean; wasMember: boolean },
+  { isManaged, wasMember, keepsTokens }: { isManaged: boolean; wasMember: boolean; keepsTokens?: boolean },
 ): Promise<api.Eviction> {
   // The calls are retried, because etcd may have to elect a leader first.
   const revoked = await withRetries(() => revokeCertificates(store, name));
@@ -91,13 +104,16 @@ async function removeRecords(
   // Its certificate is from the old CA, and is refused already.
   const hasJoined = revoked > 0 || (await withRetries(() => hasBlock(store, name)));
   // The evicted host may still have the token with which it has joined.
-  if (hasJoined) await withRetries(() => revokeTokens(store));
+  if (hasJoined && !keepsTokens) await withRetries(() => revokeTokens(store, { keepsLasting: true }));
   if (!(await withRetries(() => evict(store, name))) && !wasMember && revoked === 0)
     throw new UserError('NODE_NOT_FOUND', `the cluster has no host ${name}`, {
       hint: '`weir node list` and `weir cluster status` show its hosts',
     });
   const hasValidCertificate = isManaged && hasJoined && revoked === 0;
-  return { name, hasValidCertificate, ...(await withRetries(() => revokeMeshTokens(store))) };
+  if (keepsTokens) return { name, hasValidCertificate };
+  const lastingTokens = (await withRetries(() => listLastingTokens(store))).map((token) => token.name);
+  const ofMesh = await withRetries(() => revokeMeshTokens(store));
+  return { name, hasValidCertificate, ...ofMesh, ...(lastingTokens.length > 0 && { lastingTokens }) };
 }
 
 function hasOtherVoter(members: readonly EtcdMember[], { id }: EtcdMember): boolean {

@@ -25,7 +25,8 @@ import type { ClusterContainers } from '../containers/containers.ts';
 import { confirmClaims } from '../definitions/claims.ts';
 import type { Encryption } from '../encryption/encryption.ts';
 import type { ClusterHosts } from '../hosts.ts';
-import { ClusterCommands, type MembershipHooks } from './commands.ts';
+import { ClusterCommands } from './commands.ts';
+import type { MembershipHooks } from './sources.ts';
 
 /** Timeout for reading whether this host was evicted, before it publishes anything. */
 const EVICTION_MS = 1_000;

@@ -7,7 +7,7 @@
 import type { Server } from 'node:https';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backgroundTasks, type Subsystem, type Task } from '../../../base/core/index.ts';
-import type { Environment } from '../../../base/feature/index.ts';
+import type { AuditLog, Environment } from '../../../base/feature/index.ts';
 import { openEtcdMembership, type Store, type Watch } from '../../../base/kvstore/index.ts';
 import {
   addressIn,
@@ -25,7 +25,10 @@ import {
   PEER_PORT,
   recordCertificate,
   renewExpired,
+  requireToken,
   serveJoins,
+  Silence,
+  watchHosts,
   Turn,
   watchRevoked,
 } from '../../../cluster/index.ts';
@@ -40,7 +43,9 @@ import {
 import type { NetworkConfig } from '../../../network/settings.ts';
 import type { Encryption } from '../encryption/encryption.ts';
 import type { ClusterHosts } from '../hosts.ts';
+import { evictHost } from './evict-host.ts';
 import { requireCurrent } from './recovery.ts';
+import { Turnover } from './turnover.ts';
 
 const UPDATE_MS = 2_000;
 /**
@@ -65,6 +70,8 @@ const REVOCATION_CHECK_MS = 60_000;
  */
 const MISSING = { afterMs: 3_000, everyMs: 5_000, maxRetryMs: 5_000 };
 
+/** The key of the lock under which a dead host is evicted. */
+const EVICTION_TURN = 'eviction/turn';
 const MAX_RETRY_MS = 5_000;
 /** Intervals for checking the ports of etcd. */
 const PORTS = { afterMs: 2_000, everyMs: 3_000, maxRetryMs: 3_000 };
@@ -80,6 +87,7 @@ interface Sources {
   managed: ManagedCluster;
   hosts: ClusterHosts | undefined;
   encryption: Encryption | undefined;
+  auditLog: AuditLog;
 }
 
 type Tasks = Required<Pick<Subsystem, 'serve' | 'close'>>;
@@ -96,13 +104,14 @@ export function openManagedCluster(
   const { managed } = parts;
   const { restart, supervisor } = environment;
   let joins: Server | undefined;
+  const departures = openTurnover(environment, parts, cluster);
   // The server is started in a task, which is retried while the port is in use.
   const admission = backgroundTasks(supervisor, [
     // This task fails, and so warns in `weir status`, if another host has recovered the cluster without this one.
     { name: 'reach all hosts of the cluster', run: () => requireCurrent(parts), ...MISSING },
     {
       name: 'admit hosts to the cluster',
-      run: async () => void (joins = await openJoins(environment, parts, cluster)),
+      run: async () => void (joins = await openJoins(environment, parts, cluster, departures.turnover)),
     },
   ]);
   let endAnnouncement: (() => void) | undefined;
@@ -112,9 +121,10 @@ export function openManagedCluster(
     members: () => members,
     serve: async () => {
       if (managed.membership === undefined) return;
+      opened.push(departures);
       await admission.serve();
       endAnnouncement = await managed.announce(mdnsAddresses(parts));
-      if (restart === undefined) return;
+      if (restart === undefined) return departures.serve();
       const others = (): string[] => Array.from(parts.hosts!.peers.values(), ({ address }) => address);
       opened.push(
         openCertificates(environment, { managed, store: cluster.store, others, restart, onEvicted }),
@@ -135,8 +145,56 @@ export function openManagedCluster(
   };
 }
 
+/** Follows which hosts are silent. A host that runs etcd also evicts the temporary ones among them. */
+function openTurnover(
+  { log, supervisor }: Environment,
+  parts: Sources,
+  cluster: Cluster,
+): Tasks & { turnover: Turnover } {
+  const { managed, auditLog } = parts;
+  const [{ store, nodes, node }, hosts] = [cluster, parts.hosts!];
+  const silence = new Silence({
+    isConnected: () => store.isConnected === true && nodes.isKnown,
+    hasEntry: (name) => nodes.isPresent(name),
+    reachability: (name) => hosts.health.of(name)?.state,
+  });
+  let members: ReturnType<typeof watchHosts> | undefined;
+  const all = (): Map<string, string | undefined> =>
+    new Map([
+      ...(members?.names() ?? []).map((name) => [name, undefined] as const),
+      ...Array.from(hosts.peers, ([name, { address }]) => [name, address] as const),
+      ...nodes.list().map(({ name, address }) => [name, address] as const),
+    ]);
+  const evict = async (host: string, cause: string): Promise<void> => {
+    await evictHost({ cluster, managed, log }, host, { keepsTokens: true });
+    log.info('evicted a dead host', { host, cause });
+    auditLog.write({ origin: 'agent' }, { event: 'cluster.evict', host });
+  };
+  const turn = new Turn(store, nodes, node, EVICTION_TURN);
+  const turnover = new Turnover({ store, node, silence, hosts: all, turn, evict, log });
+  const review = (): void => silence.review(all().keys());
+  const run = async (): Promise<void> => {
+    review();
+    if (managed.membership?.etcd !== undefined) await turnover.removeTemporary();
+  };
+  const tasks = backgroundTasks(supervisor, [
+    { name: 'evict temporary hosts that are silent', everyMs: UPDATE_MS, run },
+  ]);
+  const serve = async (): Promise<void> => {
+    members = watchHosts(store, review);
+    for (const event of [nodes.onPresence, hosts.health.onChange]) event.add(review);
+    await tasks.serve();
+  };
+  return { turnover, serve, close: async () => (members?.close(), tasks.close()) };
+}
+
 /** Starts the server that admits other hosts. */
-function openJoins({ log }: Environment, parts: Sources, { store, urls, nodes }: Cluster): Promise<Server> {
+function openJoins(
+  { log }: Environment,
+  parts: Sources,
+  { store, urls, nodes }: Cluster,
+  turnover: Turnover,
+): Promise<Server> {
   const { managed, datapath } = parts;
   const pair = managed.ownPair();
   const check = (request: unknown, source: string): Promise<unknown> => {
@@ -152,10 +210,16 @@ function openJoins({ log }: Environment, parts: Sources, { store, urls, nodes }:
     authority: pair.authority,
     check,
     log: log.child('cluster'),
-    admit: async (request) => ({
-      ...(await admit(store, request, { urls, names: nodes.list().map(({ name }) => name) })),
-      isEncrypted: ['starting', 'on', 'rotating'].includes(parts.encryption?.setting.current?.phase ?? 'off'),
-    }),
+    admit: async (request) => {
+      await requireToken(store, request.secret);
+      turnover.requireRoom(request, request.replaces === true);
+      return {
+        ...(await admit(store, request, { urls, names: nodes.list().map(({ name }) => name) })),
+        isEncrypted: ['starting', 'on', 'rotating'].includes(
+          parts.encryption?.setting.current?.phase ?? 'off',
+        ),
+      };
+    },
     extend: (certificate) => extend(store, certificate),
     isRevoked: (serial) => isRevoked(store, serial),
   });

@@ -14,10 +14,17 @@ import {
 } from '../../../base/core/index.ts';
 import type { AuditLog } from '../../../base/feature/index.ts';
 import type { Watch } from '../../../base/kvstore/index.ts';
-import { BACKED_UP, formatProblem, watchEviction, watchHosts } from '../../../cluster/index.ts';
+import {
+  BACKED_UP,
+  formatProblem,
+  listLastingTokens,
+  revokeLastingToken,
+  watchEviction,
+  watchHosts,
+} from '../../../cluster/index.ts';
 import { nodeFacts } from '../../../network/index.ts';
 import type { Findings } from '../health/findings.ts';
-import { describeCluster } from './cluster-view.ts';
+import { describeCluster, requireCluster } from './cluster-view.ts';
 import { ClusterCommands } from './commands.ts';
 import { clusterHealth, hostFindings } from './health.ts';
 
@@ -33,7 +40,7 @@ export function clusterRoutes(parts: Sources): Routes {
     made: Promise<api.JoinToken>,
   ): Promise<api.JoinToken> => {
     const token = await made;
-    audit({ event, cluster: parts.managed.membership?.cluster });
+    if (token.isUnchanged !== true) audit({ event, cluster: parts.managed.membership?.cluster });
     return token;
   };
   return {
@@ -47,7 +54,8 @@ export function clusterRoutes(parts: Sources): Routes {
     recoverCluster: (call) => begin(call, 'cluster.recover', commands.recover(call.query)),
     joinCluster: async ({ body, audit }) => {
       const joined = await commands.join(body());
-      audit({ event: 'cluster.join', cluster: joined.name, replacedRules: joined.replacedRules });
+      if (joined.isUnchanged !== true)
+        audit({ event: 'cluster.join', cluster: joined.name, replacedRules: joined.replacedRules });
       return joined;
     },
     leaveCluster: async ({ query: { force = false }, audit }) => {
@@ -64,6 +72,24 @@ export function clusterRoutes(parts: Sources): Routes {
       const token = await commands.token({ rotate });
       audit({ event: 'cluster.token', rotate });
       return token;
+    },
+    ...lastingTokenRoutes(parts, commands),
+  };
+}
+
+function lastingTokenRoutes(parts: Sources, commands: ClusterCommands): Routes {
+  return {
+    listLastingTokens: () => listLastingTokens(requireCluster(parts).store),
+    createLastingToken: async ({ id: name, body, audit }) => {
+      const token = await commands.lastingToken({ ...body(), name });
+      audit({ event: 'cluster.token-create', token: name });
+      return token;
+    },
+    revokeLastingToken: async ({ id: name, audit }) => {
+      const { store } = requireCluster(parts);
+      await revokeLastingToken(store, name);
+      audit({ event: 'cluster.token-revoke', token: name });
+      return listLastingTokens(store);
     },
   };
 }
@@ -93,17 +119,20 @@ async function nodeViews(parts: Sources): Promise<api.Node[]> {
   const paths = datapath.hosts.list();
   const nodes = cluster?.nodes.list() ?? [{ name: config.nodeName, isLocal: true, ...nodeFacts(parts) }];
   const applied = await cluster?.confirmations.read();
-  const present = nodes.map(({ name, address, version, labels, subnets, isLocal: local }): api.Node => ({
-    name,
-    address,
-    version,
-    ...(labels && { labels }),
-    prefixes: subnets,
-    local,
-    state: local ? 'ready' : stateOf(name),
-    revision: local ? policy.revision : (applied?.get(name)?.policy ?? 0),
-    routing: local ? config.routing : (paths.get(name)?.routing ?? 'vxlan'),
-  }));
+  const present = nodes.map(
+    ({ name, address, version, labels, subnets, isTemporary, isLocal: local }): api.Node => ({
+      name,
+      address,
+      version,
+      ...(labels && { labels }),
+      ...(isTemporary && { isTemporary }),
+      prefixes: subnets,
+      local,
+      state: local ? 'ready' : stateOf(name),
+      revision: local ? policy.revision : (applied?.get(name)?.policy ?? 0),
+      routing: local ? config.routing : (paths.get(name)?.routing ?? 'vxlan'),
+    }),
+  );
   const absent = [...paths]
     .filter(([name]) => cluster?.nodes.isPresent(name) === false)
     .map(([name, { address, routing }]): api.Node => ({

@@ -17,7 +17,7 @@ import {
   type Task,
   type TaskOptions,
 } from '../../../base/core/index.ts';
-import type { Environment } from '../../../base/feature/index.ts';
+import type { AuditLog, Environment } from '../../../base/feature/index.ts';
 import type { IdentityAllocator } from '../../../base/identity/index.ts';
 import {
   type EtcdMembership,
@@ -41,7 +41,7 @@ import type { ClusterContainers } from '../containers/containers.ts';
 import { openDefinitions } from '../definitions/definitions.ts';
 import type { Encryption } from '../encryption/encryption.ts';
 import type { ClusterHosts } from '../hosts.ts';
-import type { MembershipHooks } from './commands.ts';
+import type { MembershipHooks } from './sources.ts';
 import { evictionHandler, followEviction, forgetEviction, wasEvicted, withEviction } from './eviction.ts';
 import { compareHosts } from './hosts-behind.ts';
 import { openManagedCluster } from './managed.ts';
@@ -70,6 +70,7 @@ interface Sources {
   serviceCommands: ServiceCommands;
   endpoints: Endpoints;
   networkSpecs: NetworkSpecs;
+  auditLog: AuditLog;
   networkUsers: ConfiguredContainers;
   cluster: Cluster | undefined;
   managed: ManagedCluster;
@@ -177,6 +178,7 @@ function startPublishing(
     const obstacle = obstacleOf();
     return parts.cluster!.nodes.publish({
       ...nodeFacts(parts),
+      ...(parts.managed.membership?.temporarySeconds !== undefined && { isTemporary: true, canStore: false }),
       ...(obstacle && { obstacle, canStore: false }),
     });
   };
