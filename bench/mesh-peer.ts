@@ -6,9 +6,9 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
-import { MESH_PORTS } from '../cluster/index.ts';
+import { Link, MESH_PORTS } from '../cluster/index.ts';
 import { JOIN_MS, JOIN_VERSION } from '../features/mesh/joining.ts';
-import { type Caller, dial, Link } from '../features/mesh/link.ts';
+import { type Caller, dial } from '../features/mesh/link.ts';
 import { messageFields } from '../features/mesh/member.ts';
 import { type Change, CONTAINER, HOST } from '../features/mesh/records.ts';
 import { BEAT_MS, Session } from '../features/mesh/session.ts';

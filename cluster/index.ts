@@ -59,6 +59,7 @@ export type { Membership, AdvertisedAddress } from './managed/membership.ts';
 export { hasBlock, IdentityBlocks } from './claims/identity-blocks.ts';
 export { Nodes } from './nodes/nodes.ts';
 export type { Node, NodeFacts } from './nodes/nodes.ts';
+export { connectWithKey, Link, listenWithKeys } from './link.ts';
 export type { Outage } from './nodes/dead-host.ts';
 export { type Peer, PEER_CHANNEL_PORT, PeerChannel, type RequestTimeout } from './nodes/peer-channel.ts';
 export { type RecordChange, RecordJournal } from './record-journal.ts';

@@ -1,7 +1,7 @@
 /**
  * A direct, authenticated channel between the agents of two hosts ("peers") of a cluster. Agents use it for remote
- * calls (questions.ts), and to tell each other about their containers while etcd is down. Each connection carries one
- * line of JSON and its answer.
+ * calls (questions.ts), and to tell each other about their containers while etcd is down. Each connection is a link
+ * (../link.ts) that carries one message and its answer.
  *
  * The channel uses TLS with a pre-shared key that only the two hosts can derive (X25519), from the public keys that
  * they publish in etcd. So it needs no certificates, which a cluster on the user's own etcd may not have, and it
@@ -15,22 +15,17 @@ import {
   generateKeyPairSync,
 } from 'node:crypto';
 import type { KeyObject } from 'node:crypto';
-import { once } from 'node:events';
 import type { Socket } from 'node:net';
-import { connect, createSecureContext, createServer } from 'node:tls';
 import type { Server, TLSSocket } from 'node:tls';
-import { distantTimeout, NO_ANSWER } from '../../base/core/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
+import { connectWithKey, Link, listenWithKeys, remoteAddress } from '../link.ts';
 import { CHECK_MS, DeadHostCheck, type Outage } from './dead-host.ts';
 
 export const PEER_CHANNEL_PORT = 2482;
 /** The name of the entry in the local store that has the private key. It is deleted when the host leaves its cluster. */
 const KEY = 'cluster/trust/peer-key';
-/**
- * The version is limited to TLS 1.2, because TLS 1.3 would also accept a server with a certificate instead of the
- * pre-shared key.
- */
-const TLS = { ciphers: 'ECDHE-PSK-CHACHA20-POLY1305', maxVersion: 'TLSv1.2' } as const;
+/** The maximum length of a message, in characters. It is high, because one message can have a whole policy or history. */
+const MAX_LINE = 128 << 20;
 const TIMEOUT_MS = 2_000;
 /** Time that the receiver of a request has for its answer, and that it gives a sender at any distance for the request. */
 const ANSWER_MS = 15_000;
@@ -70,8 +65,6 @@ export class PeerChannel {
   readonly publicKey: string;
   readonly #options: PeerChannelOptions;
   readonly #privateKey: KeyObject;
-  /** Shared by all outgoing connections, because creating one takes as long as the rest of opening a connection. */
-  readonly #secureContext = createSecureContext(TLS);
   /** The open connections from each address, oldest first. */
   readonly #connections = new Map<string, Set<Socket>>();
 
@@ -91,26 +84,22 @@ export class PeerChannel {
   }
 
   /** Receives messages until the caller closes the server. `onMessage` returns the answer. Rejects if the port is in use. */
-  async listen(port: number, onMessage: (node: string, message: unknown) => unknown): Promise<Server> {
-    const senders = new WeakMap<TLSSocket, string>();
-    // The client sends its host name as the PSK identity. The handshake succeeds only if it has that host's key.
-    const pskCallback = (socket: TLSSocket, sender: string): Buffer | null => {
-      senders.set(socket, sender);
-      return this.#preSharedKey(sender, sender);
+  listen(port: number, onMessage: (node: string, message: unknown) => unknown): Promise<Server> {
+    const answer = async (sender: string, link: Link): Promise<void> => {
+      const message = await link.receive(ANSWER_MS);
+      if (!(await server).listening) throw new Error('the server is closed');
+      link.send(await onMessage(sender, message));
+      link.end();
     };
-    const server = createServer({ ...TLS, pskCallback, handshakeTimeout: ANSWER_MS }, (socket) => {
-      const handle = async (): Promise<void> => {
-        const [message, sender] = [await readLine(socket, ANSWER_MS), senders.get(socket)];
-        if (sender === undefined || !server.listening) throw new Error('a resumed or late connection');
-        const answer = await onMessage(sender, JSON.parse(message));
-        socket.end(`${JSON.stringify(answer) ?? ''}\n`);
-      };
-      handle().catch(() => socket.destroy());
+    const server = listenWithKeys(port, {
+      handshakeMs: ANSWER_MS,
+      // The client sends its host name as the PSK identity. The handshake succeeds only if it has that host's key.
+      keyOf: (sender) => this.#preSharedKey(sender, sender),
+      onConnection: (socket) => this.#admitConnection(socket),
+      accept: (sender, socket) =>
+        void answer(sender, new Link(socket, 0, MAX_LINE)).catch(() => socket.destroy()),
     });
-    server.on('tlsClientError', (_error, socket) => socket.destroy());
-    server.on('connection', (socket: Socket) => this.#admitConnection(socket));
-    await once(server.listen(port), 'listening');
-    return server.on('error', () => {}); // a connection was not accepted, for example without free descriptors
+    return server;
   }
 
   /** Resolves when the other host has handled the message. */
@@ -128,20 +117,11 @@ export class PeerChannel {
     const { node: identity, peers, roundTripTo } = this.#options;
     const [host, psk] = [peers().get(to)?.address, this.#preSharedKey(to, identity)];
     if (host === undefined || psk === null) throw new Error('it has published no key');
-    const socket = connect({
-      secureContext: this.#secureContext,
-      host,
-      port,
-      pskCallback: () => ({ psk, identity }),
-      checkServerIdentity: () => undefined,
-    });
-    socket.setNoDelay().write(`${JSON.stringify(message)}\n`);
+    const socket = connectWithKey(host, port, { psk, identity });
+    const link = new Link(socket, roundTripTo?.(to), MAX_LINE);
+    link.send(message);
     if (typeof timeout === 'number') this.#closeIfDead(socket, to);
-    const timeoutMs = typeof timeout === 'number' ? timeout : timeout.fullMs;
-    const answer = await readLine(socket, distantTimeout(timeoutMs, roundTripTo?.(to))).finally(() =>
-      socket.destroy(),
-    );
-    return answer === '\n' ? undefined : JSON.parse(answer);
+    return link.receive(typeof timeout === 'number' ? timeout : timeout.fullMs).finally(() => link.close());
   }
 
   /** Closes an outgoing connection as soon as its host turns out to be dead. */
@@ -159,7 +139,7 @@ export class PeerChannel {
 
   /** Closes a connection that is not from a host of the cluster, or else the oldest one if its address has too many. */
   #admitConnection(socket: Socket): void {
-    const source = (socket.remoteAddress ?? '').replace(/^::ffff:/, '');
+    const source = remoteAddress(socket);
     const peers = [...this.#options.peers().values()];
     if (!peers.some(({ address, addresses = [] }) => address === source || addresses.includes(source))) {
       socket.destroy();
@@ -185,19 +165,4 @@ export class PeerChannel {
       return null;
     }
   }
-}
-
-function readLine(socket: TLSSocket, timeoutMs: number): Promise<string> {
-  return new Promise((resolve, reject) => {
-    let text = '';
-    socket
-      .setEncoding('utf8')
-      .setTimeout(timeoutMs, () => socket.destroy())
-      .on('error', reject)
-      .on('close', () => reject(new Error(NO_ANSWER)))
-      .on('data', (more: string) => {
-        text += more;
-        if (more.endsWith('\n')) resolve(text);
-      });
-  });
 }

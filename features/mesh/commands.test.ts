@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { until } from '../../base/core/wait.test-support.ts';
-import { MESH_KEYS } from '../../cluster/index.ts';
+import { MESH_KEYS, Link } from '../../cluster/index.ts';
 import { LAST_MESH_INDEX } from '../../base/identity/index.ts';
 import { meshStatus } from './feature.ts';
 import { nextIndex } from './indexes.ts';
-import { dial, Link } from './link.ts';
+import { dial } from './link.ts';
 import { type Site, startSite } from './site.test-support.ts';
 import { decodeToken, encodeToken } from './token.ts';
 

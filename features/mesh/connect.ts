@@ -5,7 +5,7 @@
  * stores the other cluster as a "peer". joining.ts has the other cluster's side of this exchange.
  */
 import { HostError, UserError } from '../../base/core/index.ts';
-import { tokenExpiry, MESH_KEYS, type MeshMember, type MeshPeer } from '../../cluster/index.ts';
+import { tokenExpiry, MESH_KEYS, type MeshMember, type MeshPeer, Link } from '../../cluster/index.ts';
 import { checkHosts, requireDistinct } from './admission.ts';
 import { nextIndex } from './indexes.ts';
 import {
@@ -16,7 +16,7 @@ import {
   type JoiningOptions,
   REFUSALS,
 } from './joining.ts';
-import { dial, type DialFailure, Link } from './link.ts';
+import { dial, type DialFailure } from './link.ts';
 import { messageFields, isSameMember, parseAddresses } from './member.ts';
 import type { Registered } from './registry.ts';
 import type { Token } from './token.ts';

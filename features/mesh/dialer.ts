@@ -9,9 +9,9 @@
  */
 import { createHash } from 'node:crypto';
 import { monotonicClock } from '../../base/core/index.ts';
-import { Rotation } from '../../cluster/index.ts';
+import { Rotation, type Link } from '../../cluster/index.ts';
 import type { Feed } from './feed.ts';
-import type { DialFailure, Link } from './link.ts';
+import type { DialFailure } from './link.ts';
 import type { HostRecord } from './records.ts';
 
 /** The number of hosts of this cluster that dial each host of the other one. */

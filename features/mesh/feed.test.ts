@@ -5,8 +5,9 @@ import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { Listeners, monotonicClock } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
+import { Link } from '../../cluster/index.ts';
 import { Feed } from './feed.ts';
-import { dial, Link, listen } from './link.ts';
+import { dial, listen } from './link.ts';
 import { messageFields } from './member.ts';
 import { added, addressOf, HOST_RECORD, removed, US } from './peer.test-support.ts';
 import { PeerRecords } from './peer-records.ts';
@@ -258,9 +259,9 @@ async function withManyLinks(context: TestContext) {
       yield { type: 'beat', node: `host${link}`, everySeconds: 30 };
       await new Promise(() => {});
     };
-    const send = (message: object): void => {
+    const send = (message: unknown): void => {
       if (broken.has(link)) throw new Error('the link is broken');
-      sent.push({ link, message });
+      sent.push({ link, message: message as object });
     };
     const close = (): void => void closed.add(link);
     const rest = { buffered: 0, onTraffic: new Listeners(), limitSilence: () => {}, keepAlive: () => {} };

@@ -15,7 +15,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Backlog } from '../../base/core/index.ts';
-import type { Link } from './link.ts';
+import type { Link } from '../../cluster/index.ts';
 import type { PeerRecords } from './peer-records.ts';
 import type { Change } from './records.ts';
 import { type Beat, type Delivery, Session, type SessionOptions } from './session.ts';

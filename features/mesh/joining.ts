@@ -9,9 +9,8 @@
  */
 import { createHash } from 'node:crypto';
 import { describeError, type Log, UserError, WeirError } from '../../base/core/index.ts';
-import { MESH_KEYS, type MeshMember, type MeshSettings } from '../../cluster/index.ts';
+import { MESH_KEYS, type MeshMember, type MeshSettings, type Link } from '../../cluster/index.ts';
 import { checkHosts, type OwnHosts, requireDistinct } from './admission.ts';
-import type { Link } from './link.ts';
 import { messageFields, parseAddresses, parseMember } from './member.ts';
 import { newSecret, type Registered, type Registry, validToken } from './registry.ts';
 

@@ -24,14 +24,14 @@ import {
   type TaskOptions,
 } from '../../base/core/index.ts';
 import { isMeshIdentity } from '../../base/identity/index.ts';
-import { MESH_PORTS, type MeshPeer } from '../../cluster/index.ts';
+import { MESH_PORTS, type MeshPeer, type Link } from '../../cluster/index.ts';
 import { keyIn } from '../multi-host/index.ts';
 import { Dialer } from './dialer.ts';
 import { Feed, type FeedOptions } from './feed.ts';
 import { Importer, type ImporterOptions } from './importer.ts';
 import { repairIndexes, withDistinctIndexes } from './indexes.ts';
 import type { Joining } from './joining.ts';
-import { type Caller, dial, type Link, listen } from './link.ts';
+import { type Caller, dial, listen } from './link.ts';
 import type { MeshOptions } from './options.ts';
 import { OwnCluster } from './own-cluster.ts';
 import { meshHostAddress, Paths } from './paths.ts';

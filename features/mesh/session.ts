@@ -12,7 +12,7 @@
  * change until `unsubscribe`. `farewell` ends the connection of the two clusters, and is answered by `gone`.
  */
 import { yieldToEventLoop, monotonicClock } from '../../base/core/index.ts';
-import type { Link } from './link.ts';
+import type { Link } from '../../cluster/index.ts';
 import { messageFields } from './member.ts';
 import { type Change, isName } from './records.ts';
 
