@@ -55,6 +55,7 @@ async function start(context: TestContext, rules: Rule[] = []) {
         },
         ask,
       },
+      storedLists: { set: (name) => host.sets.get(name) },
       blockLists: { checkNetworks: (networks) => void (state.spared = networks.map(([cidr]) => cidr)) },
     },
     () => state.sessions,
@@ -145,6 +146,20 @@ test('a host whose session needs the cluster cannot leave it, and a backup must 
   assert.throws(() => restore(POLICY_KEY, [CUTS]), LOCKOUT);
   restore(POLICY_KEY, [ADMITS]);
   restore('other', [CUTS]);
+});
+
+test('a restore or a join names the set that this host lacks, and passes when it is imported', async (context) => {
+  const { host, lockout } = await start(context);
+  const value = { revision: 2, rules: [ruleOf('@office:22')] };
+  const store = memoryStore();
+  await store.put(POLICY_KEY, value);
+  const restore = (): void => lockout.checkRestore({ cluster: 'c', entries: [{ key: POLICY_KEY, value }] });
+  const refusal = { code: 'FIREWALL_SET', message: /names @office/, hint: /import FILE --list office --set/ };
+  assert.throws(restore, refusal);
+  await assert.rejects(lockout.checkJoin(store), refusal);
+  host.sets.set('office', entriesOf(CLIENT));
+  restore();
+  await lockout.checkJoin(store);
 });
 
 test("a join is refused if the cluster's policy would cut the session, or open a host that is closed", async (context) => {

@@ -30,11 +30,12 @@ import {
   type Host,
   type HostPolicy,
   isHostRule,
+  namedSets,
   type Peer,
   resolveHost,
   type Rule,
 } from '../../policy/index.ts';
-import type { BlockLists, Entries, Needed } from '../block/index.ts';
+import type { BlockLists, Entries, Needed, StoredLists } from '../block/index.ts';
 import { setMembership } from './address-sets.ts';
 import type { HostFirewall } from './host-firewall.ts';
 
@@ -59,6 +60,7 @@ interface Sources {
   questions: Pick<Questions, 'others' | 'ask'>;
   labelsOf: (identity: number) => string[];
   blockLists: Pick<BlockLists, 'checkNetworks'>;
+  storedLists: Pick<StoredLists, 'set'>;
 }
 
 export class Lockout {
@@ -107,7 +109,7 @@ export class Lockout {
 
   /**
    * Checks the policy of the cluster that this host is about to join, whose store is `shared`. The cluster's hosts
-   * count as `remote-node`. Also throws FIREWALL_LOST.
+   * count as `remote-node`. Also throws FIREWALL_SET and FIREWALL_LOST.
    */
   async checkJoin(shared: Store): Promise<void> {
     const [entry, hosts] = await Promise.all([shared.get(POLICY_KEY), shared.list(HOSTS)]);
@@ -116,6 +118,7 @@ export class Lockout {
       const { address, addresses: otherAddresses = [] } = (value ?? {}) as Partial<HostFacts>;
       return [address, ...otherAddresses];
     });
+    if (rules !== undefined) this.#requireSets('the policy of the cluster', rules);
     const cut = this.#cut({
       ...(rules && { policy: this.#parts.hostFirewall.policyOf(rules) }),
       isClusterHost: (address) => addresses.includes(address),
@@ -142,7 +145,25 @@ export class Lockout {
   /** Checks the policy in a backup, from which `weir cluster restore` is about to create a cluster. */
   checkRestore({ entries }: api.ClusterBackup): void {
     const rules = readState(entries.find(({ key }) => key === POLICY_KEY)?.value)?.rules;
-    if (rules !== undefined) refuse('the policy of the backup', this.cutBy(rules));
+    if (rules === undefined) return;
+    this.#requireSets('the policy of the backup', rules);
+    refuse('the policy of the backup', this.cutBy(rules));
+  }
+
+  /**
+   * Throws UserError FIREWALL_SET if the rules for this host name sets that it lacks. Such a set admits nobody, which
+   * would look like a lock-out, or close a port to its clients.
+   */
+  #requireSets(policy: string, rules: readonly Rule[]): void {
+    const { hostFirewall, storedLists } = this.#parts;
+    const named = namedSets(hostFirewall.policyOf(rules).rules.map(({ rule }) => rule));
+    const missing = [...new Set(named)].filter((name) => storedLists.set(name) === undefined);
+    if (missing.length === 0) return;
+    const imports = missing.map((name) => `\`weir block import FILE --list ${name} --set\``).join(' and ');
+    const names = missing.map((name) => `@${name}`).join(', ');
+    throw new UserError('FIREWALL_SET', `${policy} names ${names}, but this host has no such set`, {
+      hint: `each host has its own sets, and a backup has none: run ${imports}, and repeat this command`,
+    });
   }
 
   /** Checks that this host can leave its cluster. The rules stay, but the other hosts become `world`. */

@@ -68,7 +68,14 @@ const JOIN_MS = 5_000;
 /** Time limit for leaving a cluster that may not answer. */
 const LEAVE_MS = 5_000;
 /** The error codes that `join` passes on to the user. It reports most other failures as CLUSTER_UNREACHABLE. */
-const JOIN_REFUSALS = ['HOST_LOCKOUT', 'FIREWALL_LOST', 'PROTECTION_LOST', 'FLOATING_EXISTS', 'JOIN_REFUSED'];
+const JOIN_REFUSALS = [
+  'HOST_LOCKOUT',
+  'FIREWALL_LOST',
+  'FIREWALL_SET',
+  'PROTECTION_LOST',
+  'FLOATING_EXISTS',
+  'JOIN_REFUSED',
+];
 const LEAVE = 'leave it first with `weir cluster leave`';
 const RESTORE = `restore its policy with \`weir policy import --replace-all BACKUP\`, or ${LEAVE}`;
 
