@@ -6,7 +6,7 @@ import { Replicas, type ReplicasOptions } from './replicas.ts';
 
 const REMOTE: Record<string, string[]> = {
   'api.shop': ['10.0.1.1', '10.0.2.1'],
-  'db.shop': ['10.0.1.2'],
+  'db.shop': ['10.0.1.2', 'fd00::2'],
   'lost.shop': [],
 };
 const CLIENT = sketchOf<Owner>({ containerId: 'web', groups: [7] });
@@ -30,6 +30,9 @@ function open({ services = [] as string[], outside = [] as string[] } = {}): Rep
     sketchOf<ReplicasOptions>({
       datapath: {
         endpoints: { list: () => endpoints },
+        overlay: {
+          list: () => new Map(['10.0.1.2', 'fd00::2', '10.9.0.2'].map((at) => [at, { name: 'DB' }])) as never,
+        },
       },
       nameMap: {
         replicasOf: (name: string) => REMOTE[name],
@@ -70,4 +73,12 @@ test('a service keeps its name unless a container of this host has it', () => {
 
 test('a link or a container on another network keeps its name', () => {
   assert.equal(open({ outside: ['db'] }).of(CLIENT, 'db'), undefined);
+});
+
+test("a reverse lookup names a container of another host, but only on the client's networks", () => {
+  const ipv6 = `2.${'0.'.repeat(29)}d.f.ip6.arpa`;
+  for (const name of ['2.1.0.10.in-addr.arpa', ipv6]) assert.equal(open().nameAt(CLIENT, name), 'DB.shop');
+  for (const name of ['2.0.9.10.in-addr.arpa', '1.0.10.in-addr.arpa', 'f.ip6.arpa', 'db'])
+    assert.equal(open().nameAt(CLIENT, name), undefined, name);
+  assert.equal(open().nameAt({ ...CLIENT, containerId: 'api-2' }, ipv6), undefined);
 });

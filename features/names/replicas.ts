@@ -7,6 +7,7 @@
  * weir's services and of containers on other hosts, by network `group`. `files` knows which names Docker resolves. A
  * mesh is several connected weir clusters.
  */
+import { tryAddress } from '../../base/core/index.ts';
 import type { Endpoint, Owner } from '../../network/datapath/index.ts';
 import type { NamesOptions } from './options.ts';
 
@@ -51,11 +52,8 @@ export class Replicas {
    * null if that cluster has no such name.
    */
   of(client: Owner, name: string): readonly string[] | null | undefined {
-    const clientEndpoints = this.#options.datapath.endpoints
-      .list()
-      .filter(({ owner }) => owner?.containerId === client.containerId);
-    const networks = clientEndpoints.flatMap((endpoint) => this.#clusterNetwork(endpoint) ?? []);
-    for (const network of networks.toSorted((one, other) => one.name.localeCompare(other.name))) {
+    const networks = this.#clientNetworks(client);
+    for (const network of networks) {
       const addresses = this.#addressesOn(network, client, name);
       if (addresses !== undefined) return addresses;
     }
@@ -65,6 +63,30 @@ export class Replicas {
       networks.map(({ group }) => group),
     );
     return ofMesh === undefined || files.resolves(client.containerId, name) ? undefined : ofMesh;
+  }
+
+  /**
+   * Answers a reverse lookup, such as `2.1.0.10.in-addr.arpa`, as Docker does: with NAME.NETWORK. Returns undefined unless
+   * a container of another host has the address on a network of the client.
+   */
+  nameAt(client: Owner, reverseName: string): string | undefined {
+    const { datapath, nameMap } = this.#options;
+    const address = parseReverseName(reverseName);
+    const remote = address === undefined ? undefined : datapath.overlay.list().get(address);
+    if (address === undefined || remote === undefined) return undefined;
+    const network = this.#clientNetworks(client).find(({ name, group }) =>
+      nameMap.replicasOf(`${remote.name}.${name}`.toLowerCase(), group)?.includes(address),
+    );
+    return network && `${remote.name}.${network.name}`;
+  }
+
+  /** Returns the cluster-wide networks of a container, sorted by name. */
+  #clientNetworks({ containerId }: Owner): ClusterNetwork[] {
+    return this.#options.datapath.endpoints
+      .list()
+      .filter(({ owner }) => owner?.containerId === containerId)
+      .flatMap((endpoint) => this.#clusterNetwork(endpoint) ?? [])
+      .toSorted((one, other) => one.name.localeCompare(other.name));
   }
 
   /**
@@ -109,4 +131,13 @@ export class Replicas {
     const isOfCluster = isSpanned === true && isOfSwarm !== true;
     return isOfCluster && name !== undefined && group !== undefined ? { id, name, group } : undefined;
   }
+}
+
+/** Returns the address that the name of a reverse lookup stands for; undefined for any other name. */
+function parseReverseName(name: string): string | undefined {
+  if (!name.endsWith('.arpa')) return undefined;
+  const parts = name.split('.').slice(0, -2).toReversed();
+  if (name.endsWith('.in-addr.arpa')) return tryAddress(parts.join('.'));
+  if (!/^([\da-f]\.){32}ip6\.arpa$/.test(name)) return undefined;
+  return tryAddress(parts.join('').replaceAll(/.{4}(?!$)/g, '$&:'));
 }

@@ -41,7 +41,7 @@ export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'nameMap' 
   /** Returns what sends queries from a container's port on one of Docker's bridges. Throws while that is closed. */
   bridgePorts: () => Pick<DnsRedirect, 'connectAtPort' | 'openAtPort'>;
   seen: SeenQueries;
-  replicas: Pick<Replicas, 'of'>;
+  replicas: Pick<Replicas, 'of' | 'nameAt'>;
   resolvers: DockerResolvers;
   held: HeldQueries;
 }
@@ -193,6 +193,10 @@ export class ServedContainer {
       isForwardedInside: () => this.#isForwardedInside,
       replicasOf: (name) =>
         this.#client.hasReplicas ? replicas.of((this.#client.onWeir ?? this.#client).owner, name) : undefined,
+      remoteNameAt: (name) =>
+        this.#client.hasReplicas
+          ? replicas.nameAt((this.#client.onWeir ?? this.#client).owner, name)
+          : undefined,
       resolve: (name) => nameMap.resolve(name, groups()),
       routesOf: (protocol) =>
         (this.#client.hasRules ? (this.servers ?? []) : []).flatMap((server) => {

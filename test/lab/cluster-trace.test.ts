@@ -47,6 +47,12 @@ traces.test('both hosts give the verdict that packets get, and name the host tha
   }
 });
 
+traces.test('a container of another host has its default host name, but gets no multicast', async (host) => {
+  const name = await other.docker('inspect', '-f', '{{.Config.Hostname}}', 'db');
+  assert.ok(await reaches(host, 'api', name));
+  assert.match((await trace(host, 'tool', '239.1.1.1')).reason, /multicast end at the sender's host/);
+});
+
 traces.test('weir allow warns of a server on another host that still denies the connection', async (host) => {
   await start(host, 'closed', { network: 'shop', labels: ['weir.egress=none'] });
   const { stderr } = await host.attemptWeir('allow', 'closed', 'role=db:80');

@@ -84,6 +84,40 @@ names.test('NAME and NAME.NETWORK resolve to the replicas of all hosts', async (
     assert.deepEqual(await dig(host, 'client', `${name}.shop`), addresses([name]));
 });
 
+names.test(
+  'host names, short IDs and reverse lookups work on other hosts as on the own one',
+  async (host) => {
+    for (const [index, each] of cluster.hosts.slice(0, 2).entries()) {
+      const name = `named-${index}`;
+      const { ipv4, ipv6 } = await startDual(each, name, {
+        network: 'shop',
+        flags: ['--hostname', `h${index}`],
+      });
+      const id = (await each.docker('inspect', '-f', '{{.Id}}', name)).slice(0, 12);
+      await until(
+        'the host name resolves',
+        async () => (await dig(host, 'client', `h${index}`)).join() === ipv4,
+      );
+      for (const query of [id, `${id}.shop`, `h${index}.shop`])
+        assert.deepEqual(await dig(host, 'client', query), [ipv4], query);
+      for (const query of [[ipv4], [ipv6], [ipv4, '+tcp']])
+        assert.deepEqual(await dig(host, 'client', '-x', ...query), [`${name}.shop.`], query.join());
+      await each.docker('rm', '-f', name);
+    }
+    const trace = await host.attemptWeir(
+      'policy',
+      'trace',
+      '-s',
+      'client',
+      '-d',
+      '239.1.1.1',
+      '--dport',
+      '5000/udp',
+    );
+    assert.match(trace.stdout, /multicast end at the sender's host/);
+  },
+);
+
 names.test('nginx sends requests to the replicas of all hosts', async (host) => {
   const users = 'echo root:x:0:0::/:/bin/sh >/etc/passwd; echo root:x:0: >/etc/group';
   const script = `${users}; echo "$0" >/nginx.conf; exec "$@"`;

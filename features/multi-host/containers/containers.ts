@@ -421,6 +421,7 @@ export class OwnContainers {
       const aliases = this.#findAliases(endpoint, containerId, { id: networkId, name: network });
       const record = {
         name,
+        ...(containerId !== '' && { id: containerId.slice(0, 12) }),
         ...(aliases && { aliases }),
         network,
         ...this.#meshField(networkId, labels),

@@ -208,7 +208,8 @@ interface Name extends Pick<ServiceName, 'name' | 'group'> {
 }
 
 /**
- * Names of containers on other hosts: their own, their aliases and their Compose service, each also as NAME.NETWORK.
+ * Names of containers on other hosts: their own, their short ID, their aliases and their Compose service, each also as
+ * NAME.NETWORK.
  */
 export class RemoteNames {
   readonly #options: Pick<ClusterContainersOptions, 'nameMap' | 'log'>;
@@ -254,7 +255,10 @@ export class RemoteNames {
   }
 
   #remoteNames(container: SharedContainer, group: number): Name[] {
-    const short = listShortNames(container).map((text) => text.toLowerCase());
+    const id = isPodName(container.name) ? [] : (container.id ?? []);
+    const short = listShortNames(container)
+      .concat(id)
+      .map((text) => text.toLowerCase());
     const qualified = short.map((name) => `${name}.${container.network.toLowerCase()}`);
     return [...new Set([...short, ...qualified])].map((name) => {
       const key = `${group} ${name}`;

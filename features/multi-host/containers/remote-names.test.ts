@@ -42,6 +42,14 @@ test('containers have their own name and that of their Compose service, in lower
   });
 });
 
+test('a container has its short ID as a name, and a pod has none', () => {
+  const { map, qualified, names } = open();
+  names.set('10.0.0.2', { ...container('web'), id: '0123456789ab' }, GROUPS);
+  names.set('10.0.0.3', { ...container('default/pod'), id: 'ba9876543210' }, GROUPS);
+  assert.deepEqual(Object.fromEntries(map), { '7 web': '10.0.0.2', '7 0123456789ab': '10.0.0.2' });
+  assert.equal(qualified.get('7 0123456789ab.shop'), '10.0.0.2');
+});
+
 test('names follow their containers', () => {
   const { map, names } = open();
   names.set('10.0.0.2', container('old', 'web'), GROUPS);

@@ -31,6 +31,8 @@ export interface SharedBackend extends Declaration {
 /** A container's address, as other hosts need to know it. */
 export interface SharedContainer {
   name: string;
+  /** The short ID, which is a DNS name and the default host name. Hosts of version 0.4.0 omit it. */
+  id?: string;
   /** Further DNS names on this network. */
   aliases?: readonly string[];
   /** Name of the network that has the address. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { answerWithAll } from './answer.ts';
+import { answerWithAll, answerWithName } from './answer.ts';
 import { readAnswer, parseQuestion } from './message.ts';
 
 const [A, MX, AAAA] = [1, 15, 28];
@@ -36,4 +36,15 @@ test('a datagram has the addresses that fit and the truncation flag, and TCP has
   assert.deepEqual(summary(31, true), [30, 501, true]);
   assert.deepEqual(summary(1000, false), [1000, 16_021, false]);
   assert.deepEqual(summary(5000, false), [4094, 65_525, false]);
+});
+
+test('a reverse lookup gets one PTR record, unless the name is not valid in DNS', () => {
+  const query = (type: string): Buffer =>
+    Buffer.from(`\x12\x34\x01\0\0\x01\0\0\0\0\0\0\x04arpa\0\0${type}\0\x01`, 'latin1');
+  const response = answerWithName(query('\x0c'), 'db.shop')!;
+  assert.equal(response.readUInt16BE(6), 1);
+  assert.equal(response.toString('latin1', 22), '\xc0\x0c\0\x0c\0\x01\0\0\0\x01\0\x09\x02db\x04shop\0');
+  assert.equal(answerWithName(query('\x01'), 'db.shop'), undefined);
+  for (const name of [`${'a'.repeat(64)}.shop`, 'a..shop', `${'a.'.repeat(130)}shop`])
+    assert.equal(answerWithName(query('\x0c'), name), undefined);
 });

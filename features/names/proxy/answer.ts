@@ -36,6 +36,7 @@ const DATAGRAM_MAX = 512;
 const MESSAGE_MAX = 0xffff;
 const RECORD_SIZE = { 4: 16, 6: 28 } as const;
 const INTERNET = 1;
+const PTR = 12;
 const NAME_ERROR = 3;
 /** A compression pointer to offset 12 of the message, which is the name of the question. */
 const NAME_POINTER = 0xc00c;
@@ -137,6 +138,22 @@ export function answerWithAll(
   const room = Math.floor(((isDatagram ? DATAGRAM_MAX : MESSAGE_MAX) - end) / size);
   const flags = isDatagram && asked.length > room ? FLAG.truncated : 0;
   return buildResponse(query, end, { addresses: asked.slice(0, room), ttl, flags });
+}
+
+/** Returns the response to a reverse lookup; undefined if the query is another one, or DNS cannot express the name. */
+export function answerWithName(query: Buffer, name: string): Buffer | undefined {
+  const end = readQuestion(query);
+  if (end === undefined || query.readUInt16BE(end - QUESTION_END) !== PTR) return undefined;
+  const labels = name.split('.').map((label) => Buffer.from(label));
+  const data = Buffer.concat([...labels.flatMap((label) => [Buffer.of(label.length), label]), Buffer.of(0)]);
+  if (data.length > 255 || labels.some(({ length }) => length === 0 || length > 63)) return undefined;
+  const response = buildResponse(query, end, { addresses: [], ttl: 0, flags: 0 });
+  response.writeUInt16BE(1, 6);
+  return Buffer.concat([
+    response,
+    words(NAME_POINTER, PTR, INTERNET, 0, REPLICA_TTL_SECONDS, data.length),
+    data,
+  ]);
 }
 
 function shuffle(items: string[]): string[] {

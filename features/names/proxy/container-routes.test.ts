@@ -48,6 +48,14 @@ test('a name with replicas has all their addresses, as many as fit into a datagr
   assert.deepEqual(reported, replies);
 });
 
+test('a reverse lookup of a container on another host is answered, whatever the rules allow', (context) => {
+  const { dns } = open(context, { remoteNameAt: () => 'db.shop' }, DENIED);
+  const query = Buffer.from('\x12\x34\x01\0\0\x01\0\0\0\0\0\0\x04arpa\0\0\x0c\0\x01', 'latin1');
+  const endings: string[] = [];
+  dns.handleDatagram(query, 4000, (response) => endings.push(response.subarray(-9).toString('latin1')));
+  assert.deepEqual(endings, ['\x02db\x04shop\0']);
+});
+
 test('without Docker, the rules decide about all names, and without rules no other name exists', (context) => {
   const denied: string[] = [];
   const options = { isOfDocker: () => true, hasUnknownNames: () => true };

@@ -18,7 +18,7 @@ import type { Socket as DatagramSocket } from 'node:dgram';
 import type { Server, Socket } from 'node:net';
 import { TCP, UDP } from '../../../base/core/index.ts';
 import { type Datagrams, resetIfAborted } from '../../../base/kernel/index.ts';
-import { answerQuery, answerWithAll, type Resolve } from './answer.ts';
+import { answerQuery, answerWithAll, answerWithName, type Resolve } from './answer.ts';
 import { HEADER, isFailure, parseQuestion, refusalResponse } from './message.ts';
 import {
   type ClientPort,
@@ -68,6 +68,8 @@ export interface ContainerDnsOptions {
    * does not exist, else undefined.
    */
   replicasOf?: (name: string) => readonly string[] | null | undefined;
+  /** Returns the name of the container on another host that a reverse lookup asks for, else undefined. */
+  remoteNameAt?: (reverseName: string) => string | undefined;
   /**
    * Whether Docker forwards queries through the container's own interface. Docker then gets all queries except those
    * for replicas, and weir's eBPF programs at that interface answer, restrict and report what Docker forwards.
@@ -251,6 +253,8 @@ export class ContainerDns {
   }
 
   #answerReplicas(query: Buffer, name: string, client: Client): Buffer | undefined {
+    const remoteName = this.#options.remoteNameAt?.(name);
+    if (remoteName !== undefined) return answerWithName(query, remoteName);
     const addresses = this.#options.replicasOf?.(name);
     if (addresses === null) return answerQuery(query, () => null);
     return addresses && answerWithAll(query, addresses, client.protocol === UDP);

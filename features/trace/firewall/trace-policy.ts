@@ -20,6 +20,7 @@ import { findUnknownLabel, withName, withoutOwnCluster } from '../cluster/own-en
 import { traceMesh } from '../cluster/trace-mesh.ts';
 import { askHost, traceContainers } from '../cluster/trace-policy.ts';
 import { warnOfPartialAdvice } from '../host/advice.ts';
+import { multicastNote } from '../host/multicast.ts';
 import { toApiResult, type Trace } from '../result.ts';
 import type { MeshTraceSources, ParsedTrace, TraceSources } from '../sources.ts';
 import { isLoopback, partyAddress } from './host-ports.ts';
@@ -54,9 +55,12 @@ export async function tracePolicy(sources: MeshTraceSources, asked: ParsedTrace)
     source: await withName(sources, asked.source),
     destination: await withName(sources, asked.destination),
   });
-  const result = warnOfPartialAdvice(
+  const traced = warnOfPartialAdvice(
     (await traceMesh(sources, request)) ?? (await traceInCluster(sources, request)),
   );
+  const subnets = sources.networks.list().flatMap(({ pools }) => pools);
+  const note = multicastNote(partyAddress(request.destination), subnets);
+  const result = note === undefined ? traced : withNote(traced, note);
   const unknown = [request.source, request.destination].flatMap(
     (party) => findUnknownLabel(sources, party) ?? [],
   );
