@@ -53,6 +53,8 @@ export type { Admitted } from './managed/managed-cluster.ts';
 export { CLIENT_PORT, hasEtcd, PEER_PORT } from './managed/etcd-process.ts';
 export { addressIn, closedPorts, findObstacle } from './managed/member-checks.ts';
 export { tokenExpiry, MESH_PREFIX as MESH_TOKEN_PREFIX } from './managed/token.ts';
+export { requestVisit } from './managed/join-protocol.ts';
+export { acceptVisitor, announceVisitors, proveMembership, Visitors } from './managed/visitors.ts';
 export { Turn } from './managed/members.ts';
 export { compareMembershipFiles } from './managed/membership-files.ts';
 export type { Membership, AdvertisedAddress } from './managed/membership.ts';

@@ -233,7 +233,8 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
   { name: 'mesh', files: 'mesh mesh/*', concerns: 'features/mesh bpf/lib/overlay' },
   {
     name: 'upgrades',
-    files: 'floating-upgrade host-firewall-cluster host-stack-upgrade rolling-upgrade rolling-upgrade-older',
+    files:
+      'etcd-firewall floating-upgrade host-firewall-cluster host-stack-upgrade rolling-upgrade rolling-upgrade-older',
     peers: 'firewalls release-a5d2c4af release-88c22c47 release-c8f1c6d2 release-5d44c1eb',
     concerns: 'bpf/loader bpf/maps base/kvstore cluster features/firewall features/floating',
   },

@@ -18,6 +18,7 @@ import type { Express, NextFunction, Request, Response } from 'express';
 import { describeError, HostError, monotonicClock, UserError } from '../../base/core/index.ts';
 import type { Log } from '../../base/core/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
+import { remoteAddress } from '../link.ts';
 import { certificateFingerprint } from './token.ts';
 
 export const JOIN_PORT = 2481;
@@ -62,7 +63,7 @@ export interface JoinServerOptions {
   pair: KeyPair;
   authority: string;
   /** Rejects with UserError if the host may not join. */
-  admit: (request: JoinRequest) => Promise<Admission>;
+  admit: (request: JoinRequest, source: string) => Promise<Admission>;
   /**
    * Checks the network path to a host that wants to join, whose request has come from `source`. Rejects with UserError if
    * its token is not valid.
@@ -73,6 +74,8 @@ export interface JoinServerOptions {
    * cluster.
    */
   extend?: (certificate: string) => Promise<string>;
+  /** Opens etcd to a host with the new address `source`. Rejects with UserError unless it proves its membership. */
+  visit?: (proof: unknown, source: string) => Promise<void>;
   /** Whether the certificate with a serial number was revoked. */
   isRevoked: (serial: string) => Promise<boolean>;
   log: Log;
@@ -123,7 +126,7 @@ async function joinHandler(options: JoinServerOptions): Promise<Express> {
     try {
       if (!fields.every((field) => typeof field === 'string'))
         throw new UserError('JOIN_REFUSED', 'a field is missing');
-      response.json(await admit(body as JoinRequest));
+      response.json(await admit(body as JoinRequest, remoteAddress(request.socket)));
       log.info('a host has joined', { name: body.name!, address: body.address! });
     } catch (error) {
       refuse(request, response, error);
@@ -132,14 +135,14 @@ async function joinHandler(options: JoinServerOptions): Promise<Express> {
   app.post('/join', express.json({ limit: MAX_BODY }), join);
   const post = (path: string, answer: (body: unknown, source: string) => Promise<unknown>): void => {
     app.post(path, express.json({ limit: MAX_BODY }), (request, response) =>
-      // The socket reports an IPv4 client as "::ffff:192.0.2.7", so that prefix is removed.
-      answer(request.body, (request.socket.remoteAddress ?? '').replace(/^::ffff:(?=.*\.)/, '')).then(
+      answer(request.body, remoteAddress(request.socket)).then(
         (result) => void response.json(result),
         (error: unknown) => refuse(request, response, error),
       ),
     );
   };
   if (check !== undefined) post('/check', check);
+  if (options.visit !== undefined) post('/visit', options.visit);
   if (extend !== undefined)
     post('/extend', async (body) => extend((body as { certificate: string }).certificate));
   // Without this handler, Express would respond with a stack trace and log it.
@@ -223,6 +226,11 @@ export async function requestExtension(
 ): Promise<string> {
   const options = { path: '/extend', ca: authority, ...POST };
   return String(JSON.parse(await call(host, options, JSON.stringify({ certificate }))));
+}
+
+/** Requests from the host at `address` that the members of etcd admit this host's present address (visitors.ts). */
+export async function requestVisit(address: string, authority: string, proof: object): Promise<void> {
+  await call(joinHost(address), { path: '/visit', ca: authority, ...POST }, JSON.stringify(proof));
 }
 
 /** Returns whether a certificate was revoked, as reported by a host. This request needs no client certificate. */

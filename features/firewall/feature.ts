@@ -2,7 +2,7 @@
  * Connects the host firewall to the agent. The firewall decides which clients can reach this host's own ports
  * (`weir firewall`), and is enforced by an nftables table.
  *
- * There are four subsystems. One writes the table whenever the rules change. One reports denied packets as flows. One
+ * There are four subsystems here. One writes the table whenever the rules change. One reports denied packets as flows. One
  * clears outdated "stamps", the conntrack labels that mark a connection as already allowed (decided-connections.ts).
  * The last serves the commands, and refuses changes that would cut an SSH session.
  */
@@ -39,6 +39,7 @@ import { ClientRecorder } from './clients/client-recorder.ts';
 import { removeClientTables } from './clients/client-tables.ts';
 import { describePort, firewallRoutes, PORT_QUESTION } from './commands.ts';
 import { clearFormerStamps } from './decided-connections.ts';
+import { etcdVisitorsSubsystem } from './etcd-visitors.ts';
 import { FirewallTable } from './firewall-table.ts';
 import { toFlowEvent } from './flows/logged-event.ts';
 import { HostFirewall } from './host-firewall.ts';
@@ -65,6 +66,7 @@ export const hostFirewallSubsystem = defineSubsystem({
   name: 'host firewall',
   needs: [
     clusterSubsystem,
+    etcdVisitorsSubsystem,
     meshSettingsSubsystem,
     encryptionSubsystem,
     extensionsSubsystem,
@@ -96,6 +98,7 @@ export const hostFirewallSubsystem = defineSubsystem({
     for (const event of [
       datapath.ipcache.onNodes,
       managed.onChange,
+      inputs.etcdVisitors?.onChange,
       meshSettings?.onChange,
       encryption?.setting.onChange,
     ])

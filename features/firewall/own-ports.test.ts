@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Membership } from '../../cluster/index.ts';
 import type { HostPorts } from '../../policy/index.ts';
 import { describeHost } from './feature.ts';
 import { ALL_OWN_PORTS, findOwnPorts, neededPorts, type Roles } from './own-ports.ts';
@@ -7,12 +8,12 @@ import { ALL_OWN_PORTS, findOwnPorts, neededPorts, type Roles } from './own-port
 const NO_ROLE: Roles = {
   isInCluster: false,
   isManaged: false,
-  isMember: false,
+  hasOpenEtcd: false,
   isEncrypted: false,
   isInMesh: false,
 };
 const ALONE = {
-  ...{ cluster: undefined, meshSettings: undefined, encryption: undefined },
+  ...{ cluster: undefined, etcdVisitors: undefined, meshSettings: undefined, encryption: undefined },
   managed: { membership: undefined, visitors: [] },
 };
 
@@ -50,6 +51,23 @@ test('the ports of encryption are open unless it is known to be off, and a visit
     addresses: ['192.0.2.2'],
     ports: ALL_OWN_PORTS.cluster,
   });
+});
+
+test("a member opens etcd's client port to its visitors, and to the world only if all are visitors", () => {
+  const opened = (current: string[] | 'all', etcd?: Membership['etcd']): unknown => {
+    const managed = { membership: { etcd } as Membership, visitors: [] };
+    const { world, etcdVisit } = findOwnPorts({ ...ALONE, managed, etcdVisitors: { current } });
+    return [
+      world.map(({ first }) => first),
+      etcdVisit?.addresses,
+      etcdVisit?.ports.map(({ first }) => first),
+    ];
+  };
+  const member = { peers: '', state: 'new' } as const;
+  assert.deepEqual(opened([], member), [[2481], undefined, undefined]);
+  assert.deepEqual(opened(['192.0.2.2'], member), [[2481], ['192.0.2.2'], [2479]]);
+  assert.deepEqual(opened('all', member), [[2481, 2479], undefined, undefined]);
+  assert.deepEqual(opened('all'), [[2481], undefined, undefined]);
 });
 
 test('the ports of an own etcd are those of its URLs, and that of its members', () => {

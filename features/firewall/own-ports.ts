@@ -14,15 +14,16 @@ import {
   type MeshSettings,
   PEER_CHANNEL_PORT,
   PEER_PORT,
+  type Visitors,
 } from '../../cluster/index.ts';
 import { TUNNEL_PORTS } from '../../network/datapath/index.ts';
 import type { HostPorts, OwnPorts } from '../../policy/index.ts';
 
 /**
- * What a host takes part in. `isManaged` means that weir runs the cluster's etcd, and `isMember` that this host runs a
- * member of that etcd. `isInMesh` means that its cluster is connected to other clusters.
+ * What a host takes part in. `isManaged` means that weir runs the cluster's etcd, and `hasOpenEtcd` that this host
+ * runs a member of that etcd which a host of version 0.4.0 may need from any address. `isInMesh` means that its cluster is connected to other clusters.
  */
-export type Roles = Record<'isInCluster' | 'isManaged' | 'isMember' | 'isEncrypted' | 'isInMesh', boolean>;
+export type Roles = Record<'isInCluster' | 'isManaged' | 'hasOpenEtcd' | 'isEncrypted' | 'isInMesh', boolean>;
 
 const tcp = (port: number): HostPorts => ({ protocol: TCP, first: port, last: port });
 const udp = (first: number, last = first): HostPorts => ({ protocol: UDP, first, last });
@@ -33,7 +34,7 @@ const when = (isNeeded: boolean, ...ports: HostPorts[]): HostPorts[] => (isNeede
  * with another address is not known yet, and other clusters may be behind NAT. Each of those ports requires a
  * certificate or a key.
  */
-export function neededPorts({ isInCluster, isManaged, isMember, isEncrypted, isInMesh }: Roles): OwnPorts {
+export function neededPorts({ isInCluster, isManaged, hasOpenEtcd, isEncrypted, isInMesh }: Roles): OwnPorts {
   const vxlan = TUNNEL_PORTS.first;
   return {
     cluster: [
@@ -45,7 +46,7 @@ export function neededPorts({ isInCluster, isManaged, isMember, isEncrypted, isI
     ],
     world: [
       ...when(isManaged, tcp(JOIN_PORT)),
-      ...when(isMember, tcp(CLIENT_PORT)),
+      ...when(hasOpenEtcd, tcp(CLIENT_PORT)),
       ...when(isInMesh, tcp(MESH_PORTS.tcp), udp(MESH_PORTS.udp)),
     ],
   };
@@ -54,6 +55,7 @@ export function neededPorts({ isInCluster, isManaged, isMember, isEncrypted, isI
 interface Sources {
   cluster: Cluster | undefined;
   managed: Pick<ManagedCluster, 'membership' | 'visitors'>;
+  etcdVisitors: Pick<Visitors, 'current'> | undefined;
   meshSettings: Pick<MeshSettings, 'self'> | undefined;
   encryption: { setting: { current: { phase: string } | undefined } } | undefined;
 }
@@ -61,20 +63,25 @@ interface Sources {
 /**
  * Returns the ports that this host needs now. `visitors` are the addresses of hosts that are about to join, and are
  * testing whether they can reach this one. They may use all ports that are open to the cluster's hosts.
+ * `etcdVisitors` may use only etcd's client port.
  */
 export function findOwnPorts({
   cluster,
   managed: { membership, visitors },
+  etcdVisitors,
   meshSettings,
   encryption,
 }: Sources): OwnPorts {
+  const clients = (membership?.etcd && etcdVisitors?.current) ?? [];
   const needed = neededPorts({
     isInCluster: cluster !== undefined,
     isManaged: membership !== undefined,
-    isMember: membership?.etcd !== undefined,
+    hasOpenEtcd: clients === 'all',
     isEncrypted: encryption !== undefined && encryption.setting.current?.phase !== 'off',
     isInMesh: meshSettings?.self !== undefined,
   });
+  if (clients !== 'all' && clients.length > 0)
+    needed.etcdVisit = { addresses: clients, ports: [tcp(CLIENT_PORT)] };
   if (visitors.length === 0) return needed;
   return { ...needed, visit: { addresses: [...new Set(visitors)], ports: ALL_OWN_PORTS.cluster } };
 }
@@ -83,7 +90,7 @@ export function findOwnPorts({
 export const ALL_OWN_PORTS = neededPorts({
   isInCluster: true,
   isManaged: true,
-  isMember: true,
+  hasOpenEtcd: true,
   isEncrypted: true,
   isInMesh: true,
 });

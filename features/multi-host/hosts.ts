@@ -89,6 +89,7 @@ export class ClusterHosts {
     const facts = address === undefined ? [] : [{ address, routing, ...this.#readLinks() }];
     const own = {
       publicKey: this.channel?.publicKey ?? '',
+      knowsVisitors: true, // cluster/managed/visitors.ts reads this
       answersProbes: this.health.boot !== undefined,
       ...(this.ownMesh && { mesh: this.ownMesh }),
     };

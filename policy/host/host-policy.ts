@@ -103,7 +103,8 @@ export function hostPolicyFrom(
     ...ruleEntries.filter(({ verdict }) => !verdict.allowed),
     ...ruleEntries.filter(({ verdict }) => verdict.allowed),
     open('weir', ['world'], ownPorts.world),
-    ...visitEntries(ownPorts),
+    ...visitEntries(ownPorts.visit),
+    ...visitEntries(ownPorts.etcdVisit),
   ];
   const deniesByDefault = compiled.some(({ enforces }) => enforces.ingress);
   const otherwise: HostVerdict = deniesByDefault ? { allowed: false, reason: 'default-deny' } : NO_RULES;
@@ -125,8 +126,8 @@ function open(
   return { verdict: { allowed: true, reason }, clients, ports };
 }
 
-/** Opens weir's ports to the hosts that are about to form a cluster with this one. */
-function visitEntries({ visit }: OwnPorts): HostEntry[] {
+/** Opens weir's ports to hosts that the cluster does not know by their address yet. */
+function visitEntries(visit: OwnPorts['visit']): HostEntry[] {
   if (visit === undefined) return [];
   const ranges = visit.addresses.map((address) => ({ cidr: parseCidr(address).text, except: [] }));
   return [{ ...open('weir', ['world'], visit.ports), ranges }];

@@ -24,6 +24,8 @@ export const SSH = range(TCP, 22);
 export interface OwnPorts extends Record<'cluster' | 'world', readonly HostPorts[]> {
   /** The hosts that are about to form a cluster with this one, and the ports that they check. */
   visit?: { addresses: readonly string[]; ports: readonly HostPorts[] };
+  /** The hosts that need etcd's client port, although the cluster has no record with their address. */
+  etcdVisit?: OwnPorts['visit'];
 }
 /** ICMP errors, IGMP, MLD and neighbour discovery. */
 export const CONTROL_MESSAGES: readonly HostPorts[] = [

@@ -149,9 +149,9 @@ test('clients outside reach only the ports for joining, and a ban also holds ins
     to: '192.168.80.1',
     protocol: 'TCP' as const,
     port,
-    isExpected: port % 2 === 1,
+    isExpected: port === 2481,
   }));
-  assert.deepEqual(await knock(knocks), [true, false, true, false]);
+  assert.deepEqual(await knock(knocks), [false, false, true, false]);
   await back.weir('cluster', 'encryption', 'on');
   await eventually(() => expectTruth('encryption'));
 });

@@ -10,8 +10,10 @@ import { backgroundTasks, type Subsystem, type Task } from '../../../base/core/i
 import type { Environment } from '../../../base/feature/index.ts';
 import { openEtcdMembership, type Store, type Watch } from '../../../base/kvstore/index.ts';
 import {
+  acceptVisitor,
   addressIn,
   admit,
+  announceVisitors,
   answerCheck,
   CLIENT_PORT,
   closedPorts,
@@ -152,10 +154,16 @@ function openJoins({ log }: Environment, parts: Sources, { store, urls, nodes }:
     authority: pair.authority,
     check,
     log: log.child('cluster'),
-    admit: async (request) => ({
-      ...(await admit(store, request, { urls, names: nodes.list().map(({ name }) => name) })),
-      isEncrypted: ['starting', 'on', 'rotating'].includes(parts.encryption?.setting.current?.phase ?? 'off'),
-    }),
+    admit: async (request, source) => {
+      const admission = await admit(store, request, { urls, names: nodes.list().map(({ name }) => name) });
+      await announceVisitors(store, [request.address, source]);
+      const phase = parts.encryption?.setting.current?.phase ?? 'off';
+      return { ...admission, isEncrypted: ['starting', 'on', 'rotating'].includes(phase) };
+    },
+    visit: async (proof, source) => {
+      const isKnown = datapath.ipcache.sources.nodes.some(({ address }) => address === source);
+      if (!isKnown) await acceptVisitor(store, pair.authority, { proof, source });
+    },
     extend: (certificate) => extend(store, certificate),
     isRevoked: (serial) => isRevoked(store, serial),
   });
