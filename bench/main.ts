@@ -12,6 +12,7 @@ import { bridgesOn, bridgesStart, bridgesTraffic } from './bridges.ts';
 import { cniAdd } from './cni-add.ts';
 import { connectRate } from './connect-rate.ts';
 import { convergence } from './convergence.ts';
+import { deadHost } from './dead-host.ts';
 import { dnsDenial } from './dns-denial.ts';
 import { dnsLookups } from './dns-lookups.ts';
 import { dnsRules } from './dns-rules.ts';
@@ -92,6 +93,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'mesh-scale': { run: meshScale, rounds: 1 },
   convergence: { run: convergence, rounds: 100 },
   'floating-failover': { run: floatingFailover, rounds: 5 },
+  'dead-host': { run: deadHost, rounds: 3 },
   'dns-denial': { run: dnsDenial, rounds: 9 },
   'dns-rules': { run: dnsRules, rounds: 9 },
   requests: { run: requests, rounds: 15 },
@@ -133,6 +135,7 @@ const OF_KUBERNETES = Object.keys(BENCHES).filter((name) => name.startsWith('kub
 const IPV4_ONLY = new Set([
   ...OF_KUBERNETES,
   'floating-failover',
+  'dead-host',
   'block-domains',
   'block-import',
   'block-xdp',

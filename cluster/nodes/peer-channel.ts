@@ -17,6 +17,7 @@ import {
 import type { KeyObject } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { Server, TLSSocket } from 'node:tls';
+import { distantTimeout } from '../../base/core/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { connectWithKey, Link, listenWithKeys, remoteAddress } from '../link.ts';
 import { CHECK_MS, DeadHostCheck, type Outage } from './dead-host.ts';
@@ -37,9 +38,10 @@ const MAX_CONNECTIONS = 64;
 
 /**
  * How long a request waits for a nearby host, in ms. With a number, it ends earlier if the host is dead (dead-host.ts).
- * Use `fullMs` where a missing answer permits or loses something, so that a wrong guess cannot do that.
+ * Use `fullMs` where a missing answer permits or loses something, so that a wrong guess cannot do that. With
+ * `connectMs`, such a request still ends if the host is `down` and has accepted no connection in that time.
  */
-export type RequestTimeout = number | { fullMs: number };
+export type RequestTimeout = number | { fullMs: number; connectMs?: number };
 
 export interface Peer {
   address: string;
@@ -121,6 +123,7 @@ export class PeerChannel {
     const link = new Link(socket, roundTripTo?.(to), MAX_LINE);
     link.send(message);
     if (typeof timeout === 'number') this.#closeIfDead(socket, to);
+    else if (timeout.connectMs !== undefined) this.#closeIfDown(socket, to, timeout.connectMs);
     return link.receive(typeof timeout === 'number' ? timeout : timeout.fullMs).finally(() => link.close());
   }
 
@@ -135,6 +138,20 @@ export class PeerChannel {
       .once('connect', () => check.reach('accepted'))
       .once('secureConnect', () => check.reach('secured'))
       .once('close', () => clearInterval(timer));
+  }
+
+  /** Closes an outgoing connection that is not accepted after `connectMs`, if its host counts as failed by then. */
+  #closeIfDown(socket: TLSSocket, node: string, connectMs: number): void {
+    const { outageOf, roundTripTo } = this.#options;
+    const check = (): void => {
+      if (socket.connecting && outageOf?.(node) === 'down') socket.destroy();
+    };
+    // After a stall, timers fire before the socket is polled, so the check waits for that.
+    const timer = setTimeout(
+      () => setImmediate(check),
+      distantTimeout(connectMs, roundTripTo?.(node)),
+    ).unref();
+    socket.once('close', () => clearTimeout(timer));
   }
 
   /** Closes a connection that is not from a host of the cluster, or else the oldest one if its address has too many. */

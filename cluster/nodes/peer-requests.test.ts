@@ -169,3 +169,16 @@ test('a request with a full timeout ignores the probes', async (context) => {
   answer();
   assert.equal(await request, 'late');
 });
+
+test('a limit for connecting ends a request with a full timeout only if the host is down', async (context) => {
+  const { a, port, probes } = await start(context, () => 'heard');
+  context.mock.timers.enable({ apis: ['setTimeout', 'setImmediate'] });
+  const request = (outage: Outage): Promise<unknown> => {
+    probes.outage = outage;
+    const answer = a.request('b', port, 'hello', { fullMs: DAY_MS, connectMs: 1_000 });
+    for (const ms of [1_000, 1]) context.mock.timers.tick(ms);
+    return answer;
+  };
+  await assert.rejects(request('down'), /no answer/);
+  assert.equal(await request('suspect'), 'heard');
+});

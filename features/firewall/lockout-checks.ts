@@ -42,6 +42,8 @@ import type { HostFirewall } from './host-firewall.ts';
 /** The name of the remote call that runs `cutBy` on another host. */
 export const LOCKOUT_QUESTION = 'ssh-lockout';
 const ANSWER_MS = 3_000;
+/** The time in which a host that answers no probes must accept the connection. TCP repeats a lost SYN after a second. */
+const CONNECT_MS = 1_300;
 const HINT = 'allow this client, or add --force';
 
 interface Sources {
@@ -179,6 +181,7 @@ export class Lockout {
     try {
       const cut = (await this.#parts.questions.ask(host, LOCKOUT_QUESTION, rules, {
         fullMs: ANSWER_MS,
+        connectMs: CONNECT_MS,
       })) as SshConnection[];
       return cut.map((connection) => ({ ...connection, host }));
     } catch (error) {
