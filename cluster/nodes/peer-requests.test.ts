@@ -172,11 +172,13 @@ test('a request with a full timeout ignores the probes', async (context) => {
 
 test('a limit for connecting ends a request with a full timeout only if the host is down', async (context) => {
   const { a, port, probes } = await start(context, () => 'heard');
-  context.mock.timers.enable({ apis: ['setTimeout', 'setImmediate'] });
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  // The check runs at once, so that the connection is still being opened.
+  context.mock.method(globalThis, 'setImmediate', (check: () => void) => check());
   const request = (outage: Outage): Promise<unknown> => {
     probes.outage = outage;
     const answer = a.request('b', port, 'hello', { fullMs: DAY_MS, connectMs: 1_000 });
-    for (const ms of [1_000, 1]) context.mock.timers.tick(ms);
+    context.mock.timers.tick(1_000);
     return answer;
   };
   await assert.rejects(request('down'), /no answer/);

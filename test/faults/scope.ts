@@ -29,9 +29,11 @@ export const SCOPE = {
   ],
   keys: [
     'cluster/certificates',
+    'cluster/link.ts',
     'cluster/managed/admission.ts',
     'cluster/managed/join-protocol.ts',
     'cluster/managed/token.ts',
+    'cluster/managed/visitors.ts',
     'cluster/nodes/peer-channel.ts',
     'features/mesh/admission.ts',
     'features/mesh/token.ts',
