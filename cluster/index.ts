@@ -60,6 +60,8 @@ export type { Admitted } from './managed/managed-cluster.ts';
 export { CLIENT_PORT, hasEtcd, PEER_PORT } from './managed/etcd-process.ts';
 export { addressIn, closedPorts, findObstacle } from './managed/member-checks.ts';
 export { decodeToken, type Token, tokenExpiry, MESH_PREFIX as MESH_TOKEN_PREFIX } from './managed/token.ts';
+export { requestVisit } from './managed/join-protocol.ts';
+export { acceptVisitor, announceVisitors, proveMembership, Visitors } from './managed/visitors.ts';
 export { Turn } from './managed/members.ts';
 export { compareMembershipFiles } from './managed/membership-files.ts';
 export type { Membership, AdvertisedAddress } from './managed/membership.ts';
@@ -68,6 +70,7 @@ export { createLastingToken, listLastingTokens, revokeLastingToken } from './man
 export { Silence } from './nodes/silence.ts';
 export { Nodes } from './nodes/nodes.ts';
 export type { Node, NodeFacts } from './nodes/nodes.ts';
+export { connectWithKey, Link, listenWithKeys } from './link.ts';
 export type { Outage } from './nodes/dead-host.ts';
 export { type Peer, PEER_CHANNEL_PORT, PeerChannel, type RequestTimeout } from './nodes/peer-channel.ts';
 export { type RecordChange, RecordJournal } from './record-journal.ts';

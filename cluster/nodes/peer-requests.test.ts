@@ -169,3 +169,18 @@ test('a request with a full timeout ignores the probes', async (context) => {
   answer();
   assert.equal(await request, 'late');
 });
+
+test('a limit for connecting ends a request with a full timeout only if the host is down', async (context) => {
+  const { a, port, probes } = await start(context, () => 'heard');
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  // The check runs at once, so that the connection is still being opened.
+  context.mock.method(globalThis, 'setImmediate', (check: () => void) => check());
+  const request = (outage: Outage): Promise<unknown> => {
+    probes.outage = outage;
+    const answer = a.request('b', port, 'hello', { fullMs: DAY_MS, connectMs: 1_000 });
+    context.mock.timers.tick(1_000);
+    return answer;
+  };
+  await assert.rejects(request('down'), /no answer/);
+  assert.equal(await request('suspect'), 'heard');
+});
