@@ -424,7 +424,7 @@ paths:
         default: { $ref: '#/components/responses/Error' }
     post:
       operationId: createNetwork
-      summary: Create a network. One that spans the cluster is created in Docker if the host has it
+      summary: Create a network, unless it exists with these settings. One that spans the cluster is created in Docker if the host has it
       requestBody:
         required: true
         content: { application/json: { schema: { $ref: '#/components/schemas/NetworkSpec' } } }
@@ -3550,6 +3550,9 @@ components:
         state: { $ref: '#/components/schemas/Health' }
         message: { type: string, description: 'How many members of etcd can be lost, or what to do' }
         members: { type: array, items: { $ref: '#/components/schemas/StoreMember' } }
+        hasNetworks:
+          type: boolean
+          description: Whether this host has got the cluster's networks since the agent's start, or has found that it cannot
     StoreMember:
       type: object
       additionalProperties: false

@@ -11,6 +11,7 @@ import type { Nodes } from './nodes/nodes.ts';
 import type { Claims } from './claims/claims.ts';
 import type { IdentityBlocks } from './claims/identity-blocks.ts';
 import type { Slices } from './claims/slices.ts';
+import type { SubnetClaims } from './claims/subnets.ts';
 
 export interface Cluster {
   /** Unique id of this host. */
@@ -36,6 +37,8 @@ export interface Cluster {
   blocks: IdentityBlocks;
   /** This host's slices of the subnets that several hosts use. */
   slices: Slices;
+  /** The subnets that this host has chosen for networks. */
+  subnets: SubnetClaims;
 }
 
 export type Certificates = NonNullable<EtcdOptions['certificates']>;

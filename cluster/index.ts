@@ -64,6 +64,7 @@ export { type Peer, PEER_CHANNEL_PORT, PeerChannel, type RequestTimeout } from '
 export { type RecordChange, RecordJournal } from './record-journal.ts';
 export { SharedRecords } from './shared-records.ts';
 export { Slices } from './claims/slices.ts';
+export { NETWORKS, SubnetClaims } from './claims/subnets.ts';
 export type { Access, Certificates, Cluster } from './cluster.ts';
 export { ClusterMembers } from './managed/members.ts';
 export { watchHosts } from './claims/watch-hosts.ts';

@@ -26,6 +26,7 @@ import type { ClusterConfig } from './settings.ts';
 import { Claims } from './claims/claims.ts';
 import { firstWithName, IdentityBlocks } from './claims/identity-blocks.ts';
 import { Slices } from './claims/slices.ts';
+import { SubnetClaims } from './claims/subnets.ts';
 
 /** Prefix of the keys in the host's own store that belong to its cluster. */
 const CLUSTER_KEY_PREFIX = 'cluster/';
@@ -243,6 +244,7 @@ export async function openCluster(
     claims,
     blocks,
     slices: new Slices(claims, store),
+    subnets: new SubnetClaims(claims, store),
   };
   return { cluster, managed, close };
 }

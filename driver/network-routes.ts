@@ -20,6 +20,7 @@ import {
   type ConfiguredContainers,
   type DockerNetworkSpec,
   type Endpoints,
+  fulfils,
   isOfDocker,
   type Network,
   type Networks,
@@ -85,7 +86,8 @@ export class NetworkCommands {
     return {
       createNetwork: async (call) => {
         const spec = call.body();
-        const created = await this.create(spec);
+        const { created, isNew } = await this.alone(() => ensure(this.#parts, spec));
+        if (!isNew) return created;
         const { name: network, subnets, internal } = created;
         call.audit({ event: 'network.create', network, subnets, internal, options: spec.options });
         return created;
@@ -107,6 +109,26 @@ async function learnNames({ networks, networkSpecs, endpoints }: Sources): Promi
   for (const { id } of networks.list().filter(({ name }) => name === undefined)) {
     const spec = await networkSpecs.read(id).catch(() => undefined);
     if (spec !== undefined) await endpoints.setNetworkName(id, spec.Name);
+  }
+}
+
+/** Creates a network, unless one with that name and these settings exists. */
+async function ensure(
+  parts: Sources,
+  request: api.NetworkSpec,
+): Promise<{ created: api.Network; isNew: boolean }> {
+  try {
+    return { created: await create(parts, request), isNew: true };
+  } catch (error) {
+    // The check comes after the attempt, because the cluster's network of that name can arrive at any moment.
+    await learnNames(parts);
+    const found = parts.ownNetworks.named(request.name);
+    // A local network of Docker is not what was asked for, because `docker network rm` and `prune` remove it.
+    if (found === undefined || found.isLeft === true || (isOfDocker(found) && found.isSpanned !== true))
+      throw error;
+    const existing = await parts.networkSpecs.read(found.id).catch(() => undefined);
+    if (existing === undefined || !fulfils(existing, requestedSpec(request, driverName()))) throw error;
+    return { created: networkView(parts, found), isNew: false };
   }
 }
 

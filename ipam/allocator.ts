@@ -6,7 +6,7 @@
  *
  * A "pool" is the addresses of one network and address family. A pool on one host grows by another subnet. If several
  * hosts use the subnet, each allocates only from its own blocks of it ("slices"), and grows by reserving another slice
- * in the cluster's etcd. `Claims` are the facts about containers for one request: which one requests the address
+ * in the cluster's etcd, if necessary of a further subnet. `Claims` are the facts about containers for one request: which one requests the address
  * (`claimant`), which ones exist, and their `--ip` addresses (`configured`). With `existing: NONE`, the addresses of
  * stopped containers count as free, and with `ANY`, the configured ones too.
  */

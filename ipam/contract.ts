@@ -46,6 +46,8 @@ export interface IpamOptions {
   dockerVersion?: () => Promise<number>;
   /** In a cluster: the slices of subnets that several hosts use. */
   slices?: SubnetSlices;
+  /** In a cluster: keeps other hosts from choosing the subnet that this one chooses. */
+  subnetClaims?: Record<'forNetwork' | 'withSubnet', WithClaim>;
   /** Returns the subnets of other hosts, which automatic subnets must not overlap. */
   elsewhere?: () => readonly string[];
   /** The address ranges of the mesh, which can change while the agent runs. Default: none. */
@@ -58,7 +60,19 @@ export interface IpamOptions {
   clock?: Clock;
 }
 
-/** Slices of subnets that several hosts use. Each host allocates only from its own ones. */
+/**
+ * Claims one of the subnets that `candidates` yields, and calls `use` with it, or without one if that is not possible.
+ * `taken` are the subnets that the cluster has.
+ */
+type WithClaim = <T>(
+  candidates: (taken: readonly string[]) => Iterable<string>,
+  use: (subnet?: string) => Promise<T>,
+) => Promise<T>;
+
+/**
+ * Slices of subnets that several hosts use. Each host allocates only from its own ones. `subnet` is the first subnet of a
+ * pool, and stands for its further ones too.
+ */
 export interface SubnetSlices {
   /** Returns this host's slices of a subnet; undefined if only this host uses the subnet. */
   of(subnet: string): readonly Cidr[] | undefined;

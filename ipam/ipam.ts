@@ -39,7 +39,7 @@ import { Leaks } from './leaks.ts';
 import { NO_MESH, type PoolUse } from './mesh-subnet.ts';
 import { unknownPool } from './pool-error.ts';
 import { allocationKey, newPool, parseAddressSpace, parsePoolId, type Pool } from './pool-id.ts';
-import { PoolRegistry, type RouteConflict } from './pool-registry.ts';
+import { type PoolRecord, PoolRegistry, type RouteConflict } from './pool-registry.ts';
 import { isOfService, reserveForService } from './service-addresses.ts';
 import { recordSharedPools } from './shared-pools.ts';
 import { parseRange, parseSubnet, requireSpace, wantedLength } from './subnet.ts';
@@ -65,6 +65,7 @@ export class Ipam {
   slices: SubnetSlices;
   /** Returns the prefixes that the host routes, without weir's own routes. */
   readonly hostRoutes: () => Cidr[];
+  readonly #subnetClaims: IpamOptions['subnetClaims'];
   readonly #useOfPool: () => PoolUse;
   readonly #book: AddressBook;
   readonly #pools: PoolRegistry;
@@ -82,6 +83,7 @@ export class Ipam {
     this.#isNeeded = options.isNeeded ?? (() => Promise.resolve(false));
     this.slices = options.slices ?? NO_SLICES;
     this.hostRoutes = hostRoutes;
+    this.#subnetClaims = options.subnetClaims;
     this.#book = new AddressBook(store, clock);
     this.#pools = new PoolRegistry({
       store,
@@ -142,7 +144,51 @@ export class Ipam {
     const choosesLocalSubnet =
       request.addressSpace === 'local' && (request.subnet === '' || length !== undefined);
     const use = request.use ?? (choosesLocalSubnet ? this.#useOfPool() : 'other');
-    const pool = newPool(parsePoolRequest({ ...request, use }, this.#pools, length));
+    const parse = (): Omit<Pool, 'id'> => parsePoolRequest({ ...request, use }, this.#pools, length);
+    const parsed = parse();
+    const grows = request.subnet === '' || length === 0;
+    const record = { ...(grows && { grows }), ...(runtime !== undefined && { runtime }) };
+    if (!choosesLocalSubnet || this.#subnetClaims === undefined) return this.#open(newPool(parsed), record);
+    const wish = { family: parsed.cidr.family, length: length === 0 ? undefined : length, use };
+    return this.#subnetClaims.forNetwork(
+      (avoid) => this.#pools.freeSubnets({ ...wish, avoid }),
+      // Without a claim the subnet is chosen again, because another network may have got it during the wait.
+      (subnet) =>
+        this.#open(newPool(subnet === undefined ? parse() : { ...parsed, cidr: parseCidr(subnet) }), record),
+    );
+  }
+
+  /**
+   * Calls `use` with a free IPv4 subnet, which no other host chooses meanwhile. Resolves to false if there is none.
+   */
+  async withFreeSubnet(use: (subnet: string) => Promise<void>): Promise<boolean> {
+    const candidates = (avoid: readonly string[]): Iterable<string> =>
+      this.#pools.freeSubnets({ family: 4, avoid });
+    const run = async (subnet?: string): Promise<boolean> => {
+      if (subnet !== undefined) await use(subnet);
+      return subnet !== undefined;
+    };
+    return this.#subnetClaims?.withSubnet(candidates, run) ?? false;
+  }
+
+  /** Whether a subnet lies in a range from which networks get their subnets, and a further one is free. */
+  canFollow(subnet: string): boolean {
+    return this.#pools.canFollow(parseCidr(subnet));
+  }
+
+  /**
+   * Adds a subnet of the cluster to the pool whose first subnet is `first`. Idempotent, and durable when it resolves.
+   * Rejects with UserError POOL_OVERLAP or POOL_UNKNOWN.
+   */
+  async addSubnet(first: string, subnet: string): Promise<void> {
+    const pool = this.#pools
+      .all()
+      .find(({ cidr, addressSpace }) => cidr.text === first && addressSpace === 'local');
+    if (pool === undefined) throw unknownPool(first);
+    await this.#pools.addSubnet(pool, parseCidr(subnet));
+  }
+
+  async #open(pool: Pool, record: PoolRecord): Promise<PoolResponse> {
     const { cidr } = pool;
     // networks of earlier versions share a subnet (shared-pools.ts); such a pool needs no record, and its gateway is fixed
     if (this.#pools.isShared(pool))
@@ -154,8 +200,7 @@ export class Ipam {
     // a new swarm leader repeats the requests for its pools, and gets the existing ones
     const id = this.#replay.takePool(pool);
     if (id !== undefined) return { id, cidr: cidr.text };
-    const grows = request.subnet === '' || length === 0;
-    await this.#pools.open(pool, { ...(grows && { grows }), ...(runtime !== undefined && { runtime }) });
+    await this.#pools.open(pool, record);
     return { id: pool.id, cidr: cidr.text };
   }
 

@@ -34,6 +34,8 @@ export interface SubnetWish {
   length?: number | undefined;
   /** Whether the subnet is for a mesh network. Default: 'other'. */
   use?: PoolUse | undefined;
+  /** Further subnets that it must not overlap. */
+  avoid?: readonly string[];
 }
 
 /**

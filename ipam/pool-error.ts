@@ -13,8 +13,9 @@ import type { Pool } from './pool-id.ts';
 const MAX_OWNERS = 8;
 
 /**
- * @error POOL_EXHAUSTED All addresses of the network or its `--ip-range` are in use. Remove containers, or create the
- * network again with a larger `--subnet` or `--ip-range`. On a cluster-wide network, stopped containers also keep their
+ * @error POOL_EXHAUSTED All addresses of the network or its `--ip-range` are in use. A network with a `--subnet` does
+ * not grow: put further containers on a second network. One without grows until `cluster-cidr` is full: enlarge that
+ * setting on all hosts, which keeps containers running. On a cluster-wide network, stopped containers also keep their
  * addresses, and so does a host that has failed or was switched off for good. Remove such containers, and run `weir
  * cluster evict` for such a host.
  */
@@ -30,12 +31,12 @@ export async function exhausted(
     slices.of(cidr.text) === undefined ? [] : await slices.otherOwners(cidr.text).catch(() => []);
   const names = owners.length > MAX_OWNERS ? [...owners.slice(0, MAX_OWNERS), '…'] : owners;
   const others = owners.length === 0 ? '' : ` or belong to other hosts: ${names.join(', ')}`;
-  const eviction = owners.length === 0 ? '' : ' there, run `weir cluster evict` for a host that has left';
+  const eviction = owners.length === 0 ? '' : ', run `weir cluster evict` for a host that is gone for good';
   return new UserError(
     'POOL_EXHAUSTED',
     `${name} is full: all of its ${capacity} addresses are in use${others}`,
     {
-      hint: `remove containers${eviction}, or create the network again with a larger ${hasIpRange ? '--ip-range' : '--subnet'}`,
+      hint: `remove containers that have stopped${eviction}, or use a second network with a larger ${hasIpRange ? '--ip-range' : '--subnet'}`,
       retryable: true,
     },
   );

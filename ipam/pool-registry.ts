@@ -8,7 +8,15 @@
  * The single addresses are in the `book` (address-book.ts), which has one "block" for each pool. A "shared" subnet is a
  * leftover of early versions, in which all networks used the same subnet (shared-pools.ts).
  */
-import { BugError, HostError, UserError, cidrContains, cidrsOverlap, parseCidr } from '../base/core/index.ts';
+import {
+  BugError,
+  HostError,
+  KeyedLock,
+  UserError,
+  cidrContains,
+  cidrsOverlap,
+  parseCidr,
+} from '../base/core/index.ts';
 import type { Cidr, Family } from '../base/core/index.ts';
 import type { Store } from '../base/kvstore/index.ts';
 import type { AddressBlock } from './address-block.ts';
@@ -50,6 +58,8 @@ export interface PoolRecord {
   grows?: true;
   /** The subnets that were added when the pool was full. */
   further?: string[];
+  /** Whether the further subnets are the cluster's. Their first addresses stay free, as other hosts may use them as gateways. */
+  isOfCluster?: true;
   /** The container runtime that owns the pool. It is missing for Docker. */
   runtime?: string;
 }
@@ -78,6 +88,7 @@ export class PoolRegistry {
   readonly #pools = new Map<string, Pool>();
   readonly #records = new Map<string, PoolRecord>();
   readonly #growing = new Map<string, Promise<boolean>>();
+  readonly #additions = new KeyedLock();
 
   /** Throws UserError SUBNET_INVALID for a cluster CIDR that cannot be used. */
   constructor(options: PoolRegistryOptions) {
@@ -187,8 +198,7 @@ export class PoolRegistry {
   freeSubnet(wish: SubnetWish): Cidr {
     const { family, length } = wish;
     const { cidr } = this.#clusterRange(family);
-    const found =
-      meshSubnet(this.#options.mesh, wish, this.#taken(family)) ?? this.#findSubnet(family, length);
+    const found = this.#subnetFor(wish);
     if (found !== undefined) return found;
     if (this.#dockerPools(family).length > 0)
       throw new UserError('POOLS_EXHAUSTED', "dockerd's default-address-pools have no free subnet", {
@@ -207,6 +217,33 @@ export class PoolRegistry {
     const size = length === undefined ? '' : ` of size /${length}`;
     throw new UserError('POOLS_EXHAUSTED', `cluster CIDR ${cidr.text} has no free subnet${size}`, {
       hint: `remove networks, create this one with a --subnet outside of it, or start the agent with a larger ${flag}`,
+    });
+  }
+
+  /** Yields the free subnets, the preferred one first. */
+  *freeSubnets(wish: SubnetWish): Generator<string> {
+    const avoid = [...(wish.avoid ?? [])];
+    for (let found; (found = this.#subnetFor({ ...wish, avoid })) !== undefined; avoid.push(found.text))
+      yield found.text;
+  }
+
+  /** Whether a subnet lies in a range from which networks get their subnets, and a further one is free. */
+  canFollow(subnet: Cidr): boolean {
+    const ranges = [...this.#clusters, ...this.#dockerPools(subnet.family)];
+    const isInside = ranges.some(({ cidr }) => cidr.family === subnet.family && cidrContains(cidr, subnet));
+    return isInside && this.#findSubnet(subnet.family) !== undefined;
+  }
+
+  /**
+   * Adds a subnet on which the cluster has agreed to a pool. Idempotent, and durable when it resolves. Rejects with
+   * UserError POOL_OVERLAP.
+   */
+  addSubnet(pool: Pool, subnet: Cidr): Promise<void> {
+    return this.#additions.run('', async () => {
+      if (this.subnetsOf(pool).some(({ text }) => text === subnet.text)) return;
+      requireNotForeign(this.#options.mesh, subnet);
+      requireNoOverlap(subnet, this.#usedPrefixes({ ...pool, cidr: subnet }, undefined));
+      await this.#append(pool, subnet, { isOfCluster: true });
     });
   }
 
@@ -286,14 +323,22 @@ export class PoolRegistry {
       .filter(({ cidr }) => cidr.family === family);
   }
 
+  #subnetFor(wish: SubnetWish): Cidr | undefined {
+    const { family, length, avoid } = wish;
+    return (
+      meshSubnet(this.#options.mesh, wish, this.#taken(family, avoid)) ??
+      this.#findSubnet(family, length, avoid)
+    );
+  }
+
   /**
    * Returns a free subnet outside of the mesh ranges: from dockerd's `default-address-pools` if set, else the cluster CIDR.
    */
-  #findSubnet(family: Family, length?: number): Cidr | undefined {
+  #findSubnet(family: Family, length?: number, avoid?: readonly string[]): Cidr | undefined {
     const cluster = this.#clusters.find(({ cidr }) => cidr.family === family);
     if (cluster === undefined) return undefined;
     const own = this.#options.mesh.own.map(parseCidr).filter((range) => range.family === family);
-    const taken = [...this.#taken(family), ...own.map(numberRange)];
+    const taken = [...this.#taken(family, avoid), ...own.map(numberRange)];
     const pools = this.#dockerPools(family);
     if (pools.length > 0)
       return pools.flatMap(
@@ -305,13 +350,14 @@ export class PoolRegistry {
   }
 
   /** Returns all ranges that an automatic subnet must not overlap. A default route does not count. */
-  #taken(family: Family): NumberRange[] {
+  #taken(family: Family, avoid: readonly string[] = []): NumberRange[] {
     const routes = this.#options.hostRoutes().filter((route) => route.length > 0);
     const subnets = [
       ...this.all().flatMap((pool) => this.subnetsOf(pool)),
       ...(this.#options.elsewhere?.() ?? []).map(parseCidr),
       ...(this.#options.networkSubnets?.() ?? []).map(parseCidr),
       ...this.#options.mesh.foreign.map(({ cidr }) => parseCidr(cidr)),
+      ...avoid.map(parseCidr),
       ...routes,
       ...this.#nodePrefixes(),
     ];
@@ -320,10 +366,14 @@ export class PoolRegistry {
 
   async #grow(pool: Pool): Promise<boolean> {
     if (!this.canGrow(pool)) return false;
-    const subnet = this.#findSubnet(pool.cidr.family)!;
+    await this.#append(pool, this.#findSubnet(pool.cidr.family)!);
+    return true;
+  }
+
+  async #append(pool: Pool, subnet: Cidr, change: Pick<PoolRecord, 'isOfCluster'> = {}): Promise<void> {
     const recordedPool = this.#pools.get(pool.id) ?? this.#pools.get(sharedId(pool.cidr))!;
     const record = this.#records.get(recordedPool.id)!;
-    const grown = { ...record, further: [...(record.further ?? []), subnet.text] };
+    const grown = { ...record, ...change, further: [...(record.further ?? []), subnet.text] };
     this.#records.set(recordedPool.id, grown); // This comes before the write, so that no other pool gets the subnet.
     try {
       await this.#write(recordedPool, grown);
@@ -331,8 +381,8 @@ export class PoolRegistry {
       this.#records.set(recordedPool.id, record);
       throw error;
     }
-    if (this.#pools.has(recordedPool.id)) this.#options.book.extendBlock(this.blockOf(recordedPool), subnet);
-    return true;
+    if (this.#pools.has(recordedPool.id))
+      this.#options.book.extendBlock(this.blockOf(recordedPool), subnet, keptFree(grown, subnet));
   }
 
   async #write(pool: Pool, record: PoolRecord): Promise<void> {
@@ -345,7 +395,8 @@ export class PoolRegistry {
     this.#records.set(pool.id, record);
     const { book } = this.#options;
     const block = book.addBlock(pool.cidr, isSharedId(pool.id) ? [firstAddress(pool.cidr)] : []);
-    for (const subnet of record.further ?? []) book.extendBlock(block, parseCidr(subnet));
+    for (const subnet of (record.further ?? []).map(parseCidr))
+      book.extendBlock(block, subnet, keptFree(record, subnet));
   }
 
   async #remove(pool: Pool): Promise<void> {
@@ -412,6 +463,11 @@ export class PoolRegistry {
 function isWider(route: HostRoute, subnet: Cidr): boolean {
   const isShorterPrefix = route.length > 0 && route.length < subnet.length;
   return isShorterPrefix && route.isConnected !== true && cidrContains(route, subnet);
+}
+
+/** Returns the addresses of a further subnet that no container gets. */
+function keptFree({ isOfCluster }: PoolRecord, subnet: Cidr): string[] {
+  return isOfCluster === true ? [firstAddress(subnet)] : [];
 }
 
 function firstAddress(cidr: Cidr): string {

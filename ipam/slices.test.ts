@@ -80,7 +80,7 @@ test('a subnet of one host needs no other hosts, neither for an address nor for 
   for (const address of ['10.77.0.1', '10.77.0.2']) await exact(at.ipam, id, address);
   await assert.rejects(next(at.ipam, id), {
     message: 'pool 10.77.0.0/30 is full: all of its 2 addresses are in use',
-    hint: 'remove containers, or create the network again with a larger --subnet',
+    hint: 'remove containers that have stopped, or use a second network with a larger --subnet',
   });
 });
 

@@ -34,3 +34,4 @@ export {
 export { PolicyRevisions } from './policy/revisions.ts';
 export type { PolicyFile } from './policy/large-files.ts';
 export { endpointRoutes } from './api/endpoint-routes.ts';
+export { networkSlices } from './shared-subnets.ts';

@@ -1451,6 +1451,8 @@ export interface ClusterStatus {
   /** How many members of etcd can be lost, or what to do */
   message: string;
   members: StoreMember[];
+  /** Whether this host has got the cluster's networks since the agent's start, or has found that it cannot */
+  hasNetworks?: boolean;
 }
 export interface StoreMember {
   url: string;

@@ -79,6 +79,11 @@ export class Claims {
     return [...this.#partsByRange.keys()].filter((range) => range.startsWith(prefix));
   }
 
+  /** Whether the value of a claim's key names this host. */
+  isOwn(claim: unknown): boolean {
+    return (claim as Claim | undefined)?.id === this.#options.id;
+  }
+
   /** Whether this host shares a range with this value. */
   isShared(range: string, value: string): boolean {
     return this.of(range).includes(this.#sharePart(value));

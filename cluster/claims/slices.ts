@@ -38,6 +38,10 @@ interface Demand {
   isCreator?: boolean;
   /** The `--ip-range` of the network. */
   range?: string;
+  /** Whether the network gets a further subnet when its slices are all taken. */
+  canGrow?: boolean;
+  /** Whether this host has free addresses in another subnet of the network. */
+  hasOthers?: boolean;
 }
 
 export class Slices {
@@ -80,7 +84,7 @@ export class Slices {
       if (inPart.length < sliceCount(part)) return [];
       const [further, other] = own > 0 ? ['further ', 'other '] : ['', ''];
       const flag = part.length > parseCidr(subnet).length ? '--ip-range' : '--subnet';
-      return `this host gets no ${further}addresses of subnet ${subnet}, because other hosts have all ${other}parts: evict lost hosts, or create the network with a larger ${flag}`;
+      return `this host gets no ${further}addresses of subnet ${subnet}, because other hosts have all ${other}parts: evict lost hosts, or use a second network with a larger ${flag}`;
     });
     return (await Promise.all(found)).flat();
   }
@@ -88,6 +92,11 @@ export class Slices {
   /** Returns this host's slices of a subnet. */
   of(subnet: string): Cidr[] {
     return this.#claims.of(subnet).map(parseCidr);
+  }
+
+  /** Whether this host's slices of a subnet have a free address, if it uses `used` addresses of the subnet. */
+  hasFree(subnet: string, used: number): boolean {
+    return this.#claims.of(subnet).length * addressCount(parseCidr(subnet)) - used > UNUSABLE;
   }
 
   /** Whether an address is in one of this host's slices. The agent checks all its addresses every second. */
@@ -143,10 +152,12 @@ export class Slices {
    */
   async reserve(
     subnet: string,
-    { hosts, used = 0, isCreator = false, range = subnet }: Demand,
+    { hosts, used = 0, isCreator = false, range = subnet, canGrow = false, hasOthers = false }: Demand,
   ): Promise<void> {
     const cidr = partAround(subnet, range);
-    this.#usageBySubnet.set(subnet, { part: cidr, used });
+    if (canGrow || hasOthers) this.#usageBySubnet.delete(subnet);
+    else this.#usageBySubnet.set(subnet, { part: cidr, used });
+    if (hasOthers) return;
     const size = addressCount(cidr);
     const share = fairShare(cidr, hosts);
     const isNeeded = (): boolean => {

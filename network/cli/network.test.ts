@@ -14,7 +14,7 @@ test('weir network create sends both subnets and the options, and warns about ig
   );
   assert.equal(
     out,
-    'Created network shop: 10.9.0.0/24, fd09::/64\nWarning: network shop: option a=b=c has no effect\n',
+    'Network shop is ready: 10.9.0.0/24, fd09::/64\nWarning: network shop: option a=b=c has no effect\n',
   );
   assert.deepEqual(agent.requests[0]?.body, {
     name: 'shop',

@@ -60,8 +60,8 @@ function networkSpec(name: string, options: CreateOptions): api.NetworkSpec {
   };
 }
 
-function createdText(network: api.Network): string {
-  return `Created network ${network.name}: ${network.subnets.join(', ')}\n${ignoredOptions(network).join('')}`;
+function readyText(network: api.Network): string {
+  return `Network ${network.name} is ready: ${network.subnets.join(', ')}\n${ignoredOptions(network).join('')}`;
 }
 
 /** Returns `name`. Refuses an empty name and one of only dots, which would change the path of the request's URL. */
@@ -92,7 +92,7 @@ export function addNetworkChanges(group: Command, context: Context): void {
       const body = networkSpec(requireName(name), options);
       const client = context.client(command);
       const network = await client.call('createNetwork', { body, outcomeHint });
-      await show(context.io, options, network, createdText);
+      await show(context.io, options, network, readyText);
     });
   group
     .command('delete')

@@ -392,10 +392,17 @@ export class Endpoints {
     await this.#steps.attempt('remove an unused endpoint', () => this.remove(other.key));
   }
 
-  /** Adds a new subnet to the endpoint's network, and routes to it in the network's running containers. */
-  async #addNewSubnets({ networkId, addresses }: EndpointRequest): Promise<void> {
+  /** Adds the subnets of an endpoint's addresses to its network. */
+  #addNewSubnets({ networkId, addresses }: EndpointRequest): Promise<void> {
+    return this.addSubnets(
+      networkId,
+      [addresses.onLink, addresses.onLink6].filter((subnet) => subnet !== undefined),
+    );
+  }
+
+  /** Adds subnets to a network, and routes to the new ones in its running containers. */
+  async addSubnets(networkId: string, subnets: readonly string[]): Promise<void> {
     const { networks } = this.#options;
-    const subnets = [addresses.onLink, addresses.onLink6].filter((subnet) => subnet !== undefined);
     const added = await Promise.all(subnets.map((subnet) => networks.extend(networkId, subnet)));
     if (!added.includes(true)) return;
     const members = this.#table.all().filter((endpoint) => endpoint.networkId === networkId);

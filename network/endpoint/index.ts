@@ -31,7 +31,7 @@ export { OwnNetworks } from './own-networks.ts';
 export { isOfDocker } from './requests.ts';
 export { RuntimeNetworks, type ConfiguredContainers } from './runtime-networks.ts';
 export type { DockerNetworkSpec, NetworkSpecs } from './network-specs.ts';
-export { namesNetwork, type Network, Networks } from './networks.ts';
+export { namesNetwork, usedSubnets, type Network, Networks } from './networks.ts';
 export { PolicyLabels, type RequestProxy } from './policy-labels.ts';
 export type {
   EndpointAddresses,
@@ -46,7 +46,7 @@ export * from './unenforced-rules.ts';
 export { endpointsStatus } from './status.ts';
 export type { NetworkSettings } from './networks.ts';
 export { selectEndpoint, selectEndpoints, selectIdentity } from './select.ts';
-export { requestedSpec } from './requested-spec.ts';
+export { fulfils, requestedSpec } from './requested-spec.ts';
 export { DOCKER_RUNTIME } from './requests.ts';
 export { ExpectedNetworks } from './runtime-networks.ts';
 export { requireMeshSubnets } from './mesh-subnets.ts';

@@ -52,6 +52,11 @@ export interface Network
   /** Subnets. The list grows when they are full. */
   pools: string[];
   /**
+   * The subnets of a cluster-wide network that only this host's Docker has, because another host has created the network
+   * at the same moment. They hold only the gateways.
+   */
+  standIns?: string[];
+  /**
    * Whether the ports of `-p` are published. "refuse" occurs only in records from versions of weir that could not
    * publish ports, and has the same effect as "publish".
    */
@@ -100,6 +105,15 @@ export class Networks {
   readonly onCopyCheck = new Listeners<[NetworkSettings], boolean>();
   /** Called before a network that spans the cluster is created. A listener refuses it by rejecting. */
   readonly onSpanRequest = new Listeners<[NetworkSettings], Promise<void>>();
+  /**
+   * Called with the ID of a cluster-wide network before this host claims addresses of it. A listener resolves when the
+   * hosts agree on its subnets.
+   */
+  readonly onSliceRequest = new Listeners<[id: string], Promise<void>>();
+  /** Called when hosts have all addresses of a cluster-wide network. A listener resolves to whether it has a further subnet now. */
+  readonly onFull = new Listeners<[id: string, full: readonly string[]], Promise<boolean>>();
+  /** A listener returns whether this host has got the cluster's networks since its start, or has found that it cannot. */
+  readonly onClusterCheck = new Listeners<[], boolean>();
   /**
    * Functions with which features keep a network when Docker removes it, as Kubernetes does for its own. Each returns
    * the settings of a network that must stay, and undefined for other networks.
@@ -348,6 +362,17 @@ export class Networks {
     });
   }
 
+  /** Adds the cluster's subnets to a network without containers, in place of `standIns`. Durable when it resolves. */
+  adopt(id: string, { subnets, standIns }: { subnets: string[]; standIns: string[] }): Promise<void> {
+    return this.#locks.run(id, async () => {
+      const network = this.get(id);
+      const change = { pools: [...new Set([...network.pools, ...subnets])], standIns };
+      await this.#persist({ ...network, ...change });
+      Object.assign(network, change);
+      this.onChange.emit();
+    });
+  }
+
   /** Sets the name of a network, unless it is taken. Returns the IDs of all networks whose name or network group changed. */
   async setName(id: string, name: string): Promise<string[]> {
     const network = this.#byId.get(id);
@@ -454,6 +479,14 @@ export class Networks {
     for (let group = COMMON_GROUP + 1; group <= LAST_GROUP; group++) if (!taken.has(group)) return group;
     throw new HostError('NETWORKS_EXHAUSTED', `this host already has ${MAX_NETWORKS} weir networks`);
   }
+}
+
+/** Returns the subnets from which a network's containers get addresses, of both families or of one. */
+export function usedSubnets(
+  { pools, standIns = [] }: Pick<Network, 'pools' | 'standIns'>,
+  family?: number,
+): string[] {
+  return pools.filter((pool) => !standIns.includes(pool) && (family ?? ipFamily(pool)) === ipFamily(pool));
 }
 
 /** Whether `text` stands for the network. Until a container has started, Docker may name its networks by their IDs. */

@@ -2,6 +2,7 @@
  * Turns the settings of `weir network create` into the format of Docker's API, which weir uses for networks of all
  * runtimes.
  */
+import { isDeepStrictEqual } from 'node:util';
 import {
   type api,
   cidrContains,
@@ -43,6 +44,25 @@ export function requestedSpec(request: api.NetworkSpec, driver: string): DockerN
     Options: request.options ?? {},
     Labels: {},
   };
+}
+
+/** Whether an existing network is what a request asks for. Addresses that the request leaves open may be any. */
+export function fulfils(existing: DockerNetworkSpec, wanted: DockerNetworkSpec): boolean {
+  const [has, wants] = [existing, wanted].map(({ Internal, EnableIPv6, Options }) => {
+    // Some versions of Docker add the options for the address families with their usual values.
+    const options = Object.entries(Options).filter(
+      ([key, value]) => !key.endsWith('.enable_ipv6') && !(key.endsWith('.enable_ipv4') && value === 'true'),
+    );
+    return [Internal, EnableIPv6, Object.fromEntries(options)];
+  });
+  const hasSubnet = ({ Subnet, Gateway, IPRange = '' }: Subnet): boolean =>
+    existing.IPAM.Config.some(
+      (each) =>
+        each.Subnet === Subnet &&
+        (each.IPRange ?? '') === IPRange &&
+        (Gateway ?? each.Gateway) === each.Gateway,
+    );
+  return isDeepStrictEqual(has, wants) && wanted.IPAM.Config.every(hasSubnet);
 }
 
 /** Gives a setting to the subnet that contains it. */

@@ -15,6 +15,7 @@ import { findMeshOverlap, type OverlapSources } from '../mesh-overlap.ts';
 import { poolUse } from '../pool-use.ts';
 import { clusterRanges, dockerPools, hostRoutes, openIpam } from '../prefixes.ts';
 import { networkSettings } from '../settings.ts';
+import { networkSlices } from '../shared-subnets.ts';
 
 /**
  * Lets the address allocator ask questions of subsystems that are opened after it, and so cannot be passed to it. These
@@ -61,7 +62,7 @@ export const networksSubsystem = defineSubsystem({
         dockerVersion: async () => addressEvents.onSizedSubnet.emit()[0] ?? 0,
         mesh: meshPrefixes,
         useOfPool: () => poolUse(expectedNetworks, () => argumentsOfProgram('docker')),
-        ...(cluster && sharedSubnets(cluster, networks)),
+        ...(cluster && clusterOptions(cluster, networks)),
       });
       checkMeshSubnets(networks, ipam, meshPrefixes);
       const overlapSources = (): OverlapSources => ({
@@ -109,26 +110,11 @@ function subnetsElsewhere(cluster: Cluster | undefined): string[] {
   return cluster?.nodes.others().flatMap(({ subnets }) => subnets) ?? [];
 }
 
-/**
- * Returns IPAM's options for a cluster. On cluster-wide networks, containers get addresses from this host's slices. On
- * the networks of a swarm, its managers allocate them.
- */
-function sharedSubnets(cluster: Cluster, networks: Networks): Pick<IpamOptions, 'slices' | 'elsewhere'> {
-  const { slices } = cluster;
-  const hasSlices = (subnet: string): boolean =>
-    networks
-      .list()
-      .some(
-        ({ isSpanned, isOfSwarm, pools }) =>
-          isSpanned === true && isOfSwarm !== true && pools.includes(subnet),
-      );
+/** Returns IPAM's options for a cluster. */
+function clusterOptions(cluster: Cluster, networks: Networks): Partial<IpamOptions> {
   return {
-    slices: {
-      of: (subnet) => (hasSlices(subnet) ? slices.of(subnet) : undefined),
-      extend: (subnet, range) => slices.extend(subnet, range),
-      extendTo: (subnet, address) => slices.extendTo(subnet, address),
-      otherOwners: (subnet) => slices.otherOwners(subnet),
-    },
+    slices: networkSlices(cluster.slices, networks),
+    subnetClaims: cluster.subnets,
     elsewhere: () => subnetsElsewhere(cluster),
   };
 }

@@ -4,6 +4,7 @@
  * connections and answer DNS names. It also provides `weir service create`, `update` and `delete` to the API, and the
  * line `services` of `weir status`.
  */
+import { ipFamily } from '../../base/core/index.ts';
 import { BugError, type Checks } from '../../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
 import { clusterSubsystem } from '../../cluster/feature.ts';
@@ -65,11 +66,12 @@ export const servicesSubsystem = defineSubsystem({
   },
 });
 
-/** Whether this host has addresses in all subnets of a network. Only on a cluster-wide network can it have none. */
+/** Whether this host has addresses of each family of a network. Only on a cluster-wide network can it have none. */
 function hasSubnets(
   { cluster, networks }: { cluster: Cluster; networks: Networks },
   networkId: string,
 ): boolean {
   const { isSpanned, isOfSwarm, pools = [] } = networks.find(networkId) ?? {};
-  return !isSpanned || isOfSwarm === true || pools.every((subnet) => cluster.slices.of(subnet).length > 0);
+  const families = pools.filter((subnet) => cluster.slices.of(subnet).length > 0).map(ipFamily);
+  return !isSpanned || isOfSwarm === true || pools.every((subnet) => families.includes(ipFamily(subnet)));
 }

@@ -7,6 +7,8 @@ import type { api } from '../../../base/core/index.ts';
 import { openEtcdMembership } from '../../../base/kvstore/index.ts';
 import type { EtcdMembership } from '../../../base/kvstore/index.ts';
 import { type Cluster, type ManagedCluster, validityProblem } from '../../../cluster/index.ts';
+import type { Networks } from '../../../network/endpoint/index.ts';
+import { hasClusterNetworks } from '../definitions/definitions.ts';
 
 /** The minimum number of members with which etcd survives the failure of one. */
 const ENOUGH = 3;
@@ -14,6 +16,7 @@ const ENOUGH = 3;
 interface Sources {
   cluster: Cluster | undefined;
   managed: ManagedCluster;
+  networks: Networks;
 }
 
 /**
@@ -95,7 +98,8 @@ export async function describeCluster(parts: Sources): Promise<api.ClusterStatus
         : { state: 'failure' as const, message: refused };
     const state = verdict.state === 'ok' && problems.length > 0 ? 'warning' : verdict.state;
     const message = [verdict.message, ...problems].join('; ');
-    return { name, managed, hosts: nodes.list().length, state, message, members };
+    const hasNetworks = hasClusterNetworks(parts.networks);
+    return { name, managed, hosts: nodes.list().length, state, message, members, hasNetworks };
   } finally {
     etcd.close();
   }

@@ -7,13 +7,14 @@
  * use, claim more in advance, and release what is unused. They run whenever this host compares its networks with the
  * cluster's.
  */
-import { cidrContains, parseCidr, UserError } from '../../../base/core/index.ts';
+import { cidrContains, ipFamily, parseCidr, UserError } from '../../../base/core/index.ts';
 import type { Slices } from '../../../cluster/index.ts';
 import type { ClusterContainers } from '../containers/containers.ts';
 import type { Cluster } from '../../../cluster/index.ts';
 import type { IdentityAllocator } from '../../../base/identity/index.ts';
 import type { MultiHostOptions } from '../options.ts';
-import type { Common } from './networks.ts';
+import type { ClusterNetworks } from './networks.ts';
+import type { Common } from './network-record.ts';
 
 /** Claims everything again that the store has lost. Returns false if something was lost. */
 export async function confirmClaims(
@@ -71,22 +72,34 @@ export async function claimAddresses({
 export async function claimInAdvance(
   { blocks, nodes, slices }: Cluster,
   { identities, ipam }: Pick<MultiHostOptions, 'ipam'> & { identities: IdentityAllocator },
-  networks: readonly Common[],
+  networks: Pick<ClusterNetworks, 'list' | 'canGrow'>,
 ): Promise<void> {
   await blocks.reserve(identities.usedOfBlocks);
   if (!nodes.isKnown) return;
   const hosts = nodes.list().length;
-  for (const { cidr, range, allocated: used } of ipam.list()) {
-    const network = networks.find(({ subnets }) => subnets.includes(cidr));
-    if (network !== undefined)
-      // `origin` is the network's ID on the host that has published it, so it equals `id` only there.
-      await slices.reserve(cidr, { hosts, used, range, isCreator: network.origin === network.id });
+  const [rows, common] = [ipam.list(), networks.list()];
+  for (const { id, cidr, range, allocated: used } of rows) {
+    const network = common.find(({ subnets }) => subnets.includes(cidr));
+    if (network === undefined) continue;
+    const hasOthers = rows.some(
+      (row) => row.id === id && row.cidr !== cidr && slices.hasFree(row.cidr, row.allocated),
+    );
+    const canGrow = ipFamily(cidr) === 4 && networks.canGrow(network);
+    // `origin` is the network's ID on the host that has published it, so it equals `id` only there.
+    await slices.reserve(cidr, {
+      hosts,
+      used,
+      range,
+      isCreator: network.origin === network.id,
+      hasOthers,
+      canGrow,
+    });
   }
 }
 
-/** Releases parts of subnets that this host has needed for containers that do not exist any more. */
+/** Releases the subnets and their parts that this host has needed for networks and containers that do not exist any more. */
 export async function releaseUnused(
-  { nodes, slices }: Cluster,
+  { nodes, slices, subnets: chosen }: Cluster,
   { ipam }: Pick<MultiHostOptions, 'ipam'>,
   networks: readonly Common[],
 ): Promise<void> {
@@ -94,4 +107,5 @@ export async function releaseUnused(
   for (const { cidr, range } of ipam.list())
     if (networks.some(({ subnets }) => subnets.includes(cidr)))
       await slices.trim(cidr, { hosts, range }, () => ipam.unusedCheck(cidr));
+  await chosen.releaseUnused((subnet) => ipam.list().some(({ cidr }) => cidr === subnet));
 }

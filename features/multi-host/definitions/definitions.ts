@@ -6,7 +6,12 @@
  */
 import type { Subsystem, Task } from '../../../base/core/index.ts';
 import type { IdentityAllocator } from '../../../base/identity/index.ts';
-import type { ConfiguredContainers, NetworkSpecs } from '../../../network/endpoint/index.ts';
+import type {
+  ConfiguredContainers,
+  Endpoints,
+  Networks,
+  NetworkSpecs,
+} from '../../../network/endpoint/index.ts';
 import type { ServiceCommands } from '../../../network/service/index.ts';
 import type { ClusterContainers } from '../containers/containers.ts';
 import type { MultiHostOptions } from '../options.ts';
@@ -14,6 +19,7 @@ import { claimAddresses, claimInAdvance, confirmClaims, releaseUnused } from './
 import { hostsUsing, NetworkUsers } from './network-users.ts';
 import { ClusterNetworks, type ClusterNetworksOptions } from './networks.ts';
 import { ClusterServices } from './services.ts';
+import { NetworkSubnets } from './subnets.ts';
 
 const INTERVALS = { everyMs: 1_000, maxRetryMs: 250 };
 
@@ -22,10 +28,16 @@ interface Options extends MultiHostOptions {
   identities: IdentityAllocator;
   serviceCommands: ServiceCommands;
   networkSpecs: NetworkSpecs;
+  endpoints: Endpoints;
   /** The containers of this host, also stopped ones. A network that one of them uses is not removed. */
   claimants?: ConfiguredContainers;
   /** Counts the changes of this host and of the cluster. */
   changes: () => number;
+}
+
+/** Whether this host has got the cluster's networks since the agent's start, or has found that it cannot. */
+export function hasClusterNetworks(networks: Networks): boolean {
+  return networks.onClusterCheck.emit().includes(true);
 }
 
 export function openDefinitions(
@@ -62,8 +74,6 @@ export function openDefinitions(
     containers.publishSoon();
   });
   networks.onChange.add(() => tasks.get('networks')?.wake());
-  networks.onCopyCheck.add((request) => sharedNetworks.isCopy(request));
-  networks.onSpanRequest.add((request) => sharedNetworks.check(request));
   options.claimants?.onRemoved.add(() => tasks.get('networks')?.wake());
   return {
     problems: () => kinds.flatMap(([, { problems }]) => problems),
@@ -72,7 +82,9 @@ export function openDefinitions(
         await objects.open(() => tasks.get(kind)?.wake());
         const name = `compare ${kind} with the cluster`;
         // Most runs are skipped while the inputs stay the same. With undefined, none is, so problems are retried.
-        const inputs = () => (objects.problems.length > 0 ? undefined : [options.changes(), input()]);
+        const isDue = (): boolean =>
+          objects.problems.length > 0 || (kind === 'networks' && sharedNetworks.isWaiting);
+        const inputs = () => (isDue() ? undefined : [options.changes(), input()]);
         tasks.set(
           kind,
           options.supervisor.start({ ...INTERVALS, name, inputs, run: () => objects.compare() }),
@@ -93,12 +105,15 @@ function openNetworks(
 ): ClusterNetworks {
   const { cluster, containers, networks, identities, ipam, services, log } = options;
   const { slices, store: shared } = cluster;
+  const subnets = new NetworkSubnets({ ...options, shared, nodes: cluster.nodes });
   const sharedNetworks: ClusterNetworks = new ClusterNetworks({
     shared,
     local: options.store,
     log,
     networks,
     docker: options.networkSpecs,
+    subnets,
+    creations: cluster.subnets,
     onRemoved,
     usersOf: async (network) => {
       // This host's claims are updated first. So if several hosts remove a network at the same time, the last one sees no
@@ -115,12 +130,25 @@ function openNetworks(
     claim: async () => {
       await users.update(sharedNetworks.list());
       const conflicts = await claimAddresses({ containers, slices, networks, services });
-      await claimInAdvance(cluster, { identities, ipam }, sharedNetworks.list());
+      await claimInAdvance(cluster, { identities, ipam }, sharedNetworks);
       await releaseUnused(cluster, { ipam }, sharedNetworks.list());
       await services.assignAddresses();
       return conflicts;
     },
     release: (subnet) => slices.release(subnet),
   });
+  answerRequests(networks, sharedNetworks, subnets);
   return sharedNetworks;
+}
+
+/** Adds the listeners with which the creation of a network and the choice of an address consult the cluster. */
+export function answerRequests(networks: Networks, shared: ClusterNetworks, subnets: NetworkSubnets): void {
+  networks.onCopyCheck.add((request) => shared.isCopy(request));
+  networks.onSpanRequest.add((request) => shared.check(request));
+  networks.onClusterCheck.add(() => shared.hasNetworks);
+  networks.onSliceRequest.add((id) => shared.settled(id));
+  networks.onFull.add(async (id, full) => {
+    const network = shared.list().find((each) => each.id === id);
+    return network !== undefined && subnets.grow(network, full);
+  });
 }

@@ -24,6 +24,7 @@ async function open() {
   const specs = new Map<string, DockerNetworkSpec>();
   const list = () =>
     [...specs].map(([id, { Name: name }]) => ({ id, name, pools: [SUBNET], isSpanned: true as const }));
+  const find = (id: string) => list().find((network) => network.id === id);
   const create = async (spec: DockerNetworkSpec): Promise<string> => {
     const id = `id${++host.attempts}`;
     if (host.obstacles.length > 0) throw new Error('the subnet overlaps a route [POOL_OVERLAP]');
@@ -31,7 +32,7 @@ async function open() {
     return id;
   };
   const { networks, docker } = sketchOf<MultiHostOptions & { docker: { networkSpecs: NetworkSpecs } }>({
-    networks: { list, find: (id) => list().find((network) => network.id === id) },
+    networks: { list, find, get: (id) => find(id)!, ageMs: () => 0 },
     docker: {
       networkSpecs: {
         ...{ create, overlapping: async () => host.obstacles },
@@ -49,6 +50,11 @@ async function open() {
     ...{ confirm: async () => true, claim: async () => [] },
     release: async (subnet) => void host.released.push(subnet),
     onRemoved: async () => {},
+    creations: { isCreating: false, requests: 0 },
+    subnets: {
+      ...{ record: (origin, spec) => ({ ...spec, origin }), adopt: async () => false },
+      ...{ compare: async () => [], canGrow: () => false },
+    },
   });
   await cluster.open(() => {});
   return { host, use, specs, cluster, options };
@@ -114,8 +120,9 @@ test('publishes a network again that another host has removed, if this one has s
   assert.deepEqual([specs.size, (await options.shared.list('networks/')).length], [1, 1]);
 });
 
-test('names the network to remove if this host has two of one name', async () => {
-  const { specs, cluster } = await open();
+test('names the network to remove if this host has two of one name, and containers on its copy', async () => {
+  const { use, specs, cluster } = await open();
+  use.isHere = true;
   await cluster.compare();
   specs.set('second', specOf('shop'));
   await cluster.compare();

@@ -14,29 +14,43 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import {
-  addressFromNumber,
-  addressNumber,
+  Changes,
   type Clock,
   describeError,
+  HostError,
   isPluginRefusal,
   type Log,
   monotonicClock,
-  parseCidr,
 } from '../../../base/core/index.ts';
 import type { Entry, Store, Watch, WatchEvent } from '../../../base/kvstore/index.ts';
-import type {
-  DockerNetworkSpec,
-  Networks,
-  NetworkSettings,
-  NetworkSpecs,
+import { NETWORKS as PREFIX, type SubnetClaims } from '../../../cluster/index.ts';
+import {
+  type Network,
+  type Networks,
+  type NetworkSettings,
+  type NetworkSpecs,
+  usedSubnets,
 } from '../../../network/endpoint/index.ts';
+import {
+  type Common,
+  COPY_LABEL,
+  hasSameOptions,
+  isRequestFor,
+  type SharedNetwork,
+  specAddresses,
+  specSubnets,
+} from './network-record.ts';
 import { ReturningNetworks } from './returning-networks.ts';
+import type { NetworkSubnets } from './subnets.ts';
 
 export interface ClusterNetworksOptions {
   shared: Store;
   local: Store;
   networks: Networks;
   docker: NetworkSpecs;
+  subnets: Pick<NetworkSubnets, 'record' | 'adopt' | 'compare' | 'canGrow'>;
+  /** Shows whether a client of Docker is creating networks. */
+  creations: Pick<SubnetClaims, 'isCreating' | 'requests'>;
   /** Returns the other hosts that have containers on a network, running or not. */
   usersOf: (network: string) => Promise<string[]>;
   /** Returns whether this host has containers on a network, running or not. */
@@ -59,30 +73,17 @@ export interface ClusterNetworksOptions {
   clock?: Clock;
 }
 
-const PREFIX = 'networks/';
 /** Key in the local store of the networks that both this host and the cluster have. */
 const COMMON = 'cluster/networks';
-/**
- * The label that marks the networks that the agent has created. They are copies of the cluster's networks. The list of
- * common networks is not enough to recognize them, because the agent may stop before it has stored their IDs there.
- */
-const COPY_LABEL = 'weir.copy';
 /** Delays between attempts to create a network whose subnet is in use. Each attempt causes a warning in the log. */
 const [FIRST_RETRY_MS, MAX_RETRY_MS] = [1_000, 60_000];
 /** Time for which a new network waits for the shared store. */
 const CHECK_MS = 1_000;
 
-interface SharedNetwork extends DockerNetworkSpec {
-  /** The network's ID on the host that has published it. A later network with the same name has another origin. */
-  origin?: string;
-}
-
-/** A network that both this host and the cluster have. `id` is its ID in this host's Docker. */
-export interface Common extends Pick<SharedNetwork, 'origin'> {
-  name: string;
-  id: string;
-  subnets: string[];
-}
+/** The longest time for which a container waits until its new network is compared with the cluster's. */
+const SETTLE_MS = 10_000;
+/** The age at which a network without containers is no longer expected to get some at any moment. */
+const IDLE_MS = 5_000;
 
 export class ClusterNetworks {
   readonly #options: ClusterNetworksOptions;
@@ -102,7 +103,19 @@ export class ClusterNetworks {
   readonly #retries = new WeakMap<SharedNetwork, { at: number; delayMs: number }>();
   readonly #returning = new ReturningNetworks({ now: () => this.#now() });
   #conflicts: string[] = [];
+  #subnetProblems: string[] = [];
   #watch: Watch | undefined;
+  /** The IDs of the networks that were compared with the cluster's network of their name, or published. */
+  #settled = new Set<string>();
+  readonly #changes = new Changes();
+  /** The IDs of the networks that have adopted the cluster's subnets (subnets.ts) and have had no container yet. */
+  readonly #idle = new Set<string>();
+  /** The creation of a copy that is under way. */
+  #copying: Promise<unknown> | undefined;
+  /** Whether a copy has to wait, because a client is creating networks. */
+  #isCopyDue = false;
+  /** Whether this host has got the cluster's networks since its start, or has found that it cannot. */
+  hasNetworks = false;
 
   constructor(options: ClusterNetworksOptions) {
     this.#options = options;
@@ -113,7 +126,25 @@ export class ClusterNetworks {
     const networks = [...this.#problems].map(
       ([name, problem]) => `network ${name} of the cluster: ${problem}`,
     );
-    return [...networks, ...this.#conflicts];
+    return [...networks, ...this.#subnetProblems, ...this.#conflicts];
+  }
+
+  /** Whether `compare` has work left that no change announces. */
+  get isWaiting(): boolean {
+    return this.#isCopyDue || this.#idle.size > 0;
+  }
+
+  /** Whether a network gets a further subnet when it is full. */
+  canGrow({ id, name }: Common): boolean {
+    const spec = this.#wanted?.get(name);
+    return spec !== undefined && this.#options.subnets.canGrow(id, spec);
+  }
+
+  /** Resolves when a network has the subnets that it will keep, or if that takes too long. */
+  async settled(id: string): Promise<void> {
+    const isCommon = (): boolean => [...this.#common.values()].some((network) => network.id === id);
+    if (this.#options.shared.isConnected !== false)
+      await this.#changes.until(() => isCommon() || this.#settled.has(id), SETTLE_MS);
   }
 
   /** Returns the networks that both this host and the cluster have. */
@@ -152,33 +183,66 @@ export class ClusterNetworks {
     const removed = [...this.#common.values()].filter(
       ({ id }) => this.#options.networks.find(id) === undefined,
     );
-    const checked = Promise.allSettled(removed.map((network) => this.#keepIfUsed(network)));
+    const checked = Promise.allSettled([
+      this.#copying,
+      ...removed.map((network) => this.#keepIfUsed(network)),
+    ]);
     await Promise.race([checked, sleep(CHECK_MS, undefined, { ref: false })]);
     this.#returning.requireNone();
   }
 
   /** Publishes, creates and removes networks, so that this host has those of the cluster. */
   async compare(): Promise<void> {
-    const { networks, local, claim } = this.#options;
+    const { local, claim } = this.#options;
     const wanted = this.#wanted;
     if (wanted === undefined) return;
     if (this.#mustConfirm) await this.#confirm();
     const before = [...this.#common.values()];
-    for (const network of before)
-      if (networks.find(network.id) === undefined) await this.#removeFromCluster(network);
-    for (const { id, name, pools: subnets, isSpanned, isOfSwarm } of networks.list())
-      // `isSpanned` marks a cluster-wide network. Those of a swarm are left out, because its managers create them.
-      if (isSpanned === true && isOfSwarm !== true && name !== undefined)
-        await this.#compareOne({ id, name, subnets }, wanted.get(name));
-    await this.#createMissing(wanted);
+    try {
+      await this.#compareAll(wanted);
+      this.hasNetworks ||= !this.#isCopyDue;
+    } catch (error) {
+      // The shared store may answer the next attempt, but Docker may be stopped for long.
+      this.hasNetworks ||= !(error instanceof HostError && error.code.startsWith('STORE_'));
+      throw error;
+    } finally {
+      this.#changes.notify();
+    }
     const after = [...this.#common.values()];
     if (!isDeepStrictEqual(before, after)) await local.put(COMMON, after);
     this.#conflicts = await claim();
   }
 
+  async #compareAll(wanted: ReadonlyMap<string, SharedNetwork>): Promise<void> {
+    const { networks, subnets } = this.#options;
+    for (const network of [...this.#common.values()])
+      if (networks.find(network.id) === undefined) await this.#removeFromCluster(network);
+    for (const id of this.#idle) if (networks.find(id) === undefined) this.#idle.delete(id);
+    const settled = new Set<string>();
+    for (const network of networks.list()) {
+      const { id, name, isSpanned, isOfSwarm } = network;
+      // `isSpanned` marks a cluster-wide network. Those of a swarm are left out, because its managers create them.
+      if (isSpanned !== true || isOfSwarm === true || name === undefined || !networks.find(id)) continue;
+      const spec = wanted.get(name);
+      await this.#compareOne({ id, name, subnets: usedSubnets(network) }, spec);
+      if (spec !== undefined) settled.add(id);
+    }
+    this.#settled = settled;
+    await this.#createMissing(wanted);
+    const problems: string[] = [];
+    for (const network of this.list()) {
+      const spec = wanted.get(network.name);
+      const found = spec === undefined ? [] : await subnets.compare(network, spec);
+      problems.push(...found.map((problem) => `network ${network.name} of the cluster: ${problem}`));
+    }
+    this.#subnetProblems = problems;
+  }
+
   /** Compares a cluster-wide network of this host with `spec`, the cluster's network of that name, if there is one. */
   async #compareOne(network: Common, spec: SharedNetwork | undefined): Promise<void> {
     if (spec === undefined) return this.#publishOrRemove(network);
+    await this.#removeSpareCopy(network.name);
+    if (this.#options.networks.find(network.id) === undefined) return;
     const known = this.#common.get(network.name);
     const namesakes = this.#options.networks.list().filter(({ name }) => name === network.name);
     if (known !== undefined && namesakes.length > 1) {
@@ -191,6 +255,28 @@ export class ClusterNetworks {
     if (this.#options.docker.isMissingInDocker?.(network.id) === true)
       return this.#replace(network, spec, 'no network in Docker');
     return this.#compareSettings(network, spec, known);
+  }
+
+  /**
+   * Removes the agent's copy of a network if a client has created another one of that name, which Docker 20.10 permits
+   * while the copy is being created. The client's network stays, because the client may refer to its ID.
+   */
+  async #removeSpareCopy(name: string): Promise<void> {
+    const { networks, docker, isUsedHere } = this.#options;
+    const namesakes = networks.list().filter((network) => network.name === name);
+    for (const { id, pools: subnets } of namesakes.length > 1 ? namesakes : []) {
+      // A container that has never started refers to the name, and so works with the other network too.
+      if (isUsedHere({ id, name: id, subnets }) || !(COPY_LABEL in (await docker.read(id)).Labels)) continue;
+      if (await this.#tryRemove(id)) return this.#forget({ id, name, subnets }, false);
+    }
+  }
+
+  /** Resolves to false if Docker does not remove the network, as when a container has just joined it. */
+  #tryRemove(id: string): Promise<boolean> {
+    return this.#options.docker.remove(id).then(
+      () => true,
+      () => false,
+    );
   }
 
   /**
@@ -210,12 +296,21 @@ export class ClusterNetworks {
             network.name,
             'it has other options on this host: remove it here to get those of the cluster',
           );
-    if (!specSubnets(spec).every((subnet) => network.subnets.includes(subnet)))
-      return this.#replace(network, spec, 'another subnet');
-    if (!isDeepStrictEqual(specAddresses(own), specAddresses(spec)))
+    const { networks, subnets, isUsedHere } = this.#options;
+    const { id, name } = network;
+    if (!specSubnets(spec).every((subnet) => network.subnets.includes(subnet))) {
+      if (isShared || !(await subnets.adopt(id, spec))) return this.#replace(network, spec, 'another subnet');
+      this.#idle.add(id);
+    }
+    const current = networks.get(id);
+    if (current.standIns === undefined && !isDeepStrictEqual(specAddresses(own), specAddresses(spec)))
       return this.#replace(network, spec, 'another gateway or address range');
-    this.#common.set(network.name, { ...network, ...originField(spec) });
-    this.#problems.delete(network.name);
+    if (this.#idle.has(id) && isUsedHere(network)) this.#idle.delete(id);
+    // A network that has stayed empty is replaced after all, so that Docker shows the cluster's subnet.
+    if (networks.ageMs(id) >= IDLE_MS && this.#idle.delete(id))
+      return this.#replace(network, spec, 'another subnet');
+    this.#common.set(name, { id, name, subnets: usedSubnets(current), ...originField(spec) });
+    this.#problems.delete(name);
   }
 
   /**
@@ -295,7 +390,7 @@ export class ClusterNetworks {
         log.warn('a network that another host has removed is still in use', { network: name, reason });
       }
     }
-    const spec = { ...(await docker.read(id)), origin: id };
+    const spec = this.#options.subnets.record(id, await docker.read(id));
     if (!(await shared.create(PREFIX + name, spec))) return;
     this.#wanted?.set(name, spec);
     this.#common.set(name, { ...network, origin: id });
@@ -321,11 +416,29 @@ export class ClusterNetworks {
       .list()
       .filter(({ isSpanned, isOfSwarm }) => isSpanned === true && isOfSwarm !== true);
     const present = new Set([...this.#common.keys(), ...spanned.map(({ name }) => name)]);
-    for (const [name, spec] of wanted) if (!present.has(name)) await this.#create(spec);
+    this.#isCopyDue = false;
+    for (const [name, spec] of wanted) {
+      if (present.has(name)) continue;
+      if (this.#mayGetNamesake()) this.#isCopyDue = true;
+      else await (this.#copying = this.#create(spec));
+    }
+  }
+
+  /** Whether a client is creating a network whose name is not known yet. It may be the one that this host lacks. */
+  #mayGetNamesake(): boolean {
+    const { networks, creations } = this.#options;
+    const isNew = ({ id, name, isSpanned }: Network): boolean =>
+      isSpanned === true &&
+      name === undefined &&
+      networks.ageMs(id) < IDLE_MS &&
+      !this.list().some((each) => each.id === id);
+    return creations.isCreating || networks.list().some(isNew);
   }
 
   async #create(shared: SharedNetwork): Promise<void> {
-    const { origin: _, ...spec } = shared;
+    const { origin: _, further: _further, isFixed: _isFixed, ...spec } = shared;
+    const { creations } = this.#options;
+    const { requests } = creations;
     const { Name: name } = spec;
     if (this.#now() < (this.#retries.get(shared)?.at ?? -Infinity)) return;
     try {
@@ -333,6 +446,11 @@ export class ClusterNetworks {
         ...spec,
         Labels: { ...spec.Labels, [COPY_LABEL]: 'true' },
       });
+      // A client has begun to create a network meanwhile, maybe with this name. `check` holds it until the copy is gone.
+      if (creations.requests !== requests && (await this.#tryRemove(id))) {
+        this.#isCopyDue = true;
+        return;
+      }
       this.#common.set(name, { name, id, subnets: specSubnets(spec), ...originField(shared) });
       this.#returning.handleCreated(name);
       this.#problems.delete(name);
@@ -406,48 +524,4 @@ export async function removeStaleCopies({
 
 function originField({ origin }: SharedNetwork): Pick<Common, 'origin'> {
   return origin === undefined ? {} : { origin };
-}
-
-type Options = Pick<DockerNetworkSpec, 'Internal' | 'EnableIPv6' | 'Options'>;
-
-export function specSubnets({ IPAM }: DockerNetworkSpec): string[] {
-  return IPAM.Config.flatMap(({ Subnet }) => (Subnet === undefined ? [] : [parseCidr(Subnet).text]));
-}
-
-/**
- * Returns the settings of each subnet. Docker does not always show a default gateway, so a missing one counts as the
- * subnet's first host address.
- */
-export function specAddresses({ IPAM }: DockerNetworkSpec): Set<unknown> {
-  const settings = IPAM.Config.flatMap(({ Subnet, Gateway, IPRange, AuxiliaryAddresses }) => {
-    if (Subnet === undefined) return [];
-    const gateway = Gateway || addressFromNumber(addressNumber(parseCidr(Subnet).address) + 1n);
-    return { gateway, range: IPRange ?? '', auxiliary: AuxiliaryAddresses ?? {} };
-  });
-  return new Set(settings);
-}
-
-/**
- * Whether networks have the same options, apart from those for the address families, which only some versions of Docker
- * add.
- */
-export function hasSameOptions(...specs: [Options, Options]): boolean {
-  const [a, b] = specs.map(({ Internal, EnableIPv6, Options }) => {
-    const options = Object.entries(Options).filter(([key]) => !/\.enable_ipv[46]$/.test(key));
-    return [Internal, EnableIPv6, Object.fromEntries(options)];
-  });
-  return isDeepStrictEqual(a, b);
-}
-
-/** Whether a new network has the subnets and options of a specification. */
-export function isRequestFor(
-  { pools, internal, options }: NetworkSettings,
-  spec: DockerNetworkSpec,
-): boolean {
-  const subnets = specSubnets(spec);
-  return (
-    subnets.length > 0 &&
-    subnets.every((subnet) => pools.includes(subnet)) &&
-    hasSameOptions({ ...spec, Internal: internal, Options: options }, spec)
-  );
 }
