@@ -146,8 +146,7 @@ export class Ipam {
     const use = request.use ?? (choosesLocalSubnet ? this.#useOfPool() : 'other');
     const parse = (): Omit<Pool, 'id'> => parsePoolRequest({ ...request, use }, this.#pools, length);
     const parsed = parse();
-    const grows = request.subnet === '' || length === 0;
-    const record = { ...(grows && { grows }), ...(runtime !== undefined && { runtime }) };
+    const record = newRecord(request, length);
     if (!choosesLocalSubnet || this.#subnetClaims === undefined) return this.#open(newPool(parsed), record);
     const wish = { family: parsed.cidr.family, length: length === 0 ? undefined : length, use };
     return this.#subnetClaims.forNetwork(
@@ -361,6 +360,12 @@ export class Ipam {
       subnets: pools.filter(({ id }) => this.#pools.find(id) === undefined).map(({ cidr }) => cidr.text),
     };
   }
+}
+
+/** Returns the record of a new pool. It grows if the request leaves both subnet and size to weir. */
+function newRecord({ subnet, runtime }: PoolRequest, length: number | undefined): PoolRecord {
+  const grows = subnet === '' || length === 0;
+  return { ...(grows && { grows }), ...(runtime !== undefined && { runtime }) };
 }
 
 /** Returns the rows of `weir ipam list`. */

@@ -214,7 +214,7 @@ export class ClusterNetworks {
   }
 
   async #compareAll(wanted: ReadonlyMap<string, SharedNetwork>): Promise<void> {
-    const { networks, subnets } = this.#options;
+    const { networks } = this.#options;
     for (const network of [...this.#common.values()])
       if (networks.find(network.id) === undefined) await this.#removeFromCluster(network);
     for (const id of this.#idle) if (networks.find(id) === undefined) this.#idle.delete(id);
@@ -229,6 +229,11 @@ export class ClusterNetworks {
     }
     this.#settled = settled;
     await this.#createMissing(wanted);
+    await this.#compareFurtherSubnets(wanted);
+  }
+
+  async #compareFurtherSubnets(wanted: ReadonlyMap<string, SharedNetwork>): Promise<void> {
+    const { subnets } = this.#options;
     const problems: string[] = [];
     for (const network of this.list()) {
       const spec = wanted.get(network.name);
@@ -296,21 +301,27 @@ export class ClusterNetworks {
             network.name,
             'it has other options on this host: remove it here to get those of the cluster',
           );
-    const { networks, subnets, isUsedHere } = this.#options;
     const { id, name } = network;
-    if (!specSubnets(spec).every((subnet) => network.subnets.includes(subnet))) {
-      if (isShared || !(await subnets.adopt(id, spec))) return this.#replace(network, spec, 'another subnet');
-      this.#idle.add(id);
-    }
-    const current = networks.get(id);
+    if (!(await this.#hasSubnets(network, spec, isShared)))
+      return this.#replace(network, spec, 'another subnet');
+    const current = this.#options.networks.get(id);
     if (current.standIns === undefined && !isDeepStrictEqual(specAddresses(own), specAddresses(spec)))
       return this.#replace(network, spec, 'another gateway or address range');
-    if (this.#idle.has(id) && isUsedHere(network)) this.#idle.delete(id);
-    // A network that has stayed empty is replaced after all, so that Docker shows the cluster's subnet.
-    if (networks.ageMs(id) >= IDLE_MS && this.#idle.delete(id))
-      return this.#replace(network, spec, 'another subnet');
     this.#common.set(name, { id, name, subnets: usedSubnets(current), ...originField(spec) });
     this.#problems.delete(name);
+  }
+
+  /** Whether a network can stay with its subnets. A new one, which is not `isShared` yet, may adopt those of `spec`. */
+  async #hasSubnets(network: Common, spec: SharedNetwork, isShared: boolean): Promise<boolean> {
+    const { networks, subnets, isUsedHere } = this.#options;
+    const { id } = network;
+    if (!specSubnets(spec).every((subnet) => network.subnets.includes(subnet))) {
+      if (isShared || !(await subnets.adopt(id, spec))) return false;
+      this.#idle.add(id);
+    }
+    if (this.#idle.has(id) && isUsedHere(network)) this.#idle.delete(id);
+    // A network that has stayed empty is replaced after all, so that Docker shows the cluster's subnet.
+    return networks.ageMs(id) < IDLE_MS || !this.#idle.delete(id);
   }
 
   /**

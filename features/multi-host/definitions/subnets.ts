@@ -79,7 +79,7 @@ export class NetworkSubnets {
    * restored or a host of an earlier version has published the network. Returns the problems for `weir status`.
    */
   async compare({ id, name }: Common, spec: SharedNetwork): Promise<string[]> {
-    const { shared, nodes } = this.#options;
+    const { shared } = this.#options;
     if (!this.#isOf(id, spec)) return [];
     const problems = await this.#follow(id, spec);
     if (!isDeepStrictEqual(this.#completed(id, spec), spec)) {
@@ -88,15 +88,19 @@ export class NetworkSubnets {
       if (entry !== undefined && stored !== undefined && this.#isOf(id, stored))
         await shared.compareAndSwap(entry.key, this.#completed(id, stored), entry.revision);
     }
+    return [...problems, ...this.#hostsBehind(spec)];
+  }
+
+  /** Returns a message for each other host that has the network without one of its further subnets. */
+  #hostsBehind(spec: SharedNetwork): string[] {
+    const { further } = spec;
+    if (further === undefined) return [];
     const [first = ''] = specSubnets(spec);
-    for (const { name: host, subnets } of spec.further === undefined
-      ? []
-      : nodes.list().filter(({ isLocal }) => !isLocal)) {
-      const missing = spec.further?.find((subnet) => !subnets.includes(subnet));
-      if (missing !== undefined && subnets.includes(first))
-        problems.push(`${host} lacks its subnet ${missing}: upgrade weir there, or see its \`weir status\``);
-    }
-    return problems;
+    return this.#options.nodes.list().flatMap(({ name, subnets, isLocal }) => {
+      const missing = further.find((subnet) => !subnets.includes(subnet));
+      if (isLocal || missing === undefined || !subnets.includes(first)) return [];
+      return `${name} lacks its subnet ${missing}: upgrade weir there, or see its \`weir status\``;
+    });
   }
 
   /** Whether the network can get a further IPv4 subnet. */
