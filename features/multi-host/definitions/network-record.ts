@@ -69,3 +69,7 @@ export function isRequestFor(
     hasSameOptions({ ...spec, Internal: internal, Options: options }, spec)
   );
 }
+
+export function originField({ origin }: SharedNetwork): Pick<Common, 'origin'> {
+  return origin === undefined ? {} : { origin };
+}

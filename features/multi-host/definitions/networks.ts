@@ -36,6 +36,7 @@ import {
   COPY_LABEL,
   hasSameOptions,
   isRequestFor,
+  originField,
   type SharedNetwork,
   specAddresses,
   specSubnets,
@@ -531,8 +532,4 @@ export async function removeStaleCopies({
     } catch (error) {
       log.warn('a network of a former cluster stays', { network: name ?? id, reason: describeError(error) });
     }
-}
-
-function originField({ origin }: SharedNetwork): Pick<Common, 'origin'> {
-  return origin === undefined ? {} : { origin };
 }
