@@ -3609,7 +3609,6 @@ components:
         name: { type: string }
         managed: { type: boolean, description: Whether weir runs etcd itself }
         hosts: { type: integer }
-        hasNetworks: { type: boolean }
         state: { $ref: '#/components/schemas/Health' }
         message: { type: string, description: 'How many members of etcd can be lost, or what to do' }
         members: { type: array, items: { $ref: '#/components/schemas/StoreMember' } }

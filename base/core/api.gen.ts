@@ -1465,7 +1465,6 @@ export interface ClusterStatus {
   /** Whether weir runs etcd itself */
   managed: boolean;
   hosts: number;
-  hasNetworks?: boolean;
   state: Health;
   /** How many members of etcd can be lost, or what to do */
   message: string;

@@ -86,10 +86,10 @@ export class EtcdMembership {
   }
 
   /** Returns the state of the member at a URL. Rejects if it does not answer. */
-  async stateOf(url: string): Promise<EtcdMemberState> {
+  async stateOf(url: string, timeoutMs = STATE_MS): Promise<EtcdMemberState> {
     const client = new Etcd3(clientOptions({ ...this.#options, urls: [url] }));
     try {
-      const answer = await client.maintenance.status({ deadline: Date.now() + STATE_MS });
+      const answer = await client.maintenance.status({ deadline: Date.now() + timeoutMs });
       const { header, leader, isLearner, version, dbSize, errors } = answer;
       const role = isLearner ? 'new' : header.member_id === leader ? 'leader' : 'follower';
       return {

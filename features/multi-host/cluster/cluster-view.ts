@@ -6,16 +6,20 @@ import { UserError } from '../../../base/core/index.ts';
 import type { api } from '../../../base/core/index.ts';
 import { openEtcdMembership } from '../../../base/kvstore/index.ts';
 import type { EtcdMembership } from '../../../base/kvstore/index.ts';
-import { type Cluster, type ManagedCluster, validityProblem } from '../../../cluster/index.ts';
+import { addressIn, type Cluster, type ManagedCluster, validityProblem } from '../../../cluster/index.ts';
 import type { Networks } from '../../../network/endpoint/index.ts';
 import { hasClusterNetworks } from '../definitions/definitions.ts';
+import type { ClusterHosts } from '../hosts.ts';
 
+/** The time for a member whose host answers no probes. It is asked anyway, because it may just have returned. */
+const DOWN_MS = 1_000;
 /** The minimum number of members with which etcd survives the failure of one. */
 const ENOUGH = 3;
 
 interface Sources {
   cluster: Cluster | undefined;
   managed: ManagedCluster;
+  hosts?: ClusterHosts | undefined;
   networks: Networks;
 }
 
@@ -31,12 +35,19 @@ export function requireCluster({ cluster }: Pick<Sources, 'cluster'>): Cluster {
   });
 }
 
+/** Whether the probes show an outage of the host that has a member's URL. */
+function isDown({ hosts }: Sources, url: string): boolean {
+  const [name = ''] = [...(hosts?.peers ?? [])].find(([, { address }]) => address === addressIn(url)) ?? [];
+  return ['suspect', 'down'].includes(hosts?.health.outageOf(name) ?? '');
+}
+
 async function describeMember(
   etcd: EtcdMembership,
   url: string,
+  timeoutMs?: number,
 ): Promise<{ member: api.StoreMember; hasAlarm: boolean }> {
   try {
-    const { errors, alarms, ...state } = await etcd.stateOf(url);
+    const { errors, alarms, ...state } = await etcd.stateOf(url, timeoutMs);
     return { member: { url, ...state, message: errors.join(', ') }, hasAlarm: alarms.length > 0 };
   } catch {
     return {
@@ -78,11 +89,14 @@ export function judge(
 export async function describeCluster(parts: Sources): Promise<api.ClusterStatus> {
   const { name, nodes, urls: known, access } = requireCluster(parts);
   const managed = parts.managed.membership !== undefined;
-  const etcd = await openEtcdMembership(access);
+  const likely = known.filter((url) => !isDown(parts, url));
+  const etcd = await openEtcdMembership({ ...access, urls: likely.length > 0 ? likely : known });
   try {
     const all = await etcd.list().catch(() => []);
     const urls = all.length === 0 ? known : all.flatMap(({ clientUrl }) => clientUrl || []).toSorted();
-    const described = await Promise.all(urls.map((url) => describeMember(etcd, url)));
+    const described = await Promise.all(
+      urls.map((url) => describeMember(etcd, url, isDown(parts, url) ? DOWN_MS : undefined)),
+    );
     const members = described.map(({ member }) => member);
     const hasAlarm = described.some((each) => each.hasAlarm);
     const problems = [

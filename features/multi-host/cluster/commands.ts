@@ -66,12 +66,12 @@ export class ClusterCommands {
     force?: boolean;
   }): Promise<api.JoinToken> {
     return this.#serially(async () => {
-      const { membership } = this.#parts.managed;
-      const isSame =
-        membership?.cluster === this.#parts.config.clusterName &&
-        (address ?? membership.address) === membership.address;
-      if (isSame && backup === undefined && this.#parts.cluster !== undefined)
-        return { ...(await this.token({ rotate: false })), address: membership.address, isUnchanged: true };
+      if (backup === undefined && this.#isInitialized(address))
+        return {
+          ...(await this.token({ rotate: false })),
+          address: this.#membership().address,
+          isUnchanged: true,
+        };
       this.#requireNoCluster(backup === undefined ? LEAVE : RESTORE);
       if (backup !== undefined && force !== true)
         for (const guard of this.#parts.membershipHooks.guards) guard.checkRestore?.(backup);
@@ -81,6 +81,16 @@ export class ClusterCommands {
         chooseAdvertisedAddress(this.#parts, { address }),
       );
     });
+  }
+
+  /** Whether this host runs in a cluster as `init` would create it. */
+  #isInitialized(address: string | undefined): boolean {
+    const { managed, config, cluster } = this.#parts;
+    const { membership } = managed;
+    if (membership === undefined || cluster === undefined) return false;
+    return (
+      membership.cluster === config.clusterName && (address ?? membership.address) === membership.address
+    );
   }
 
   /**

@@ -25,10 +25,10 @@ test('a repeated join succeeds, also without etcd, unless it asks for another st
 });
 
 test('only a lasting token makes a join wait for a cluster that does not answer, and none for a refusal', async () => {
-  const attempt = (error: Error, lasting?: object): Promise<unknown> => {
+  const attempt = (failure: Error, lasting?: object): Promise<unknown> => {
     const parts = sketchOf<Sources>({
       config: { join: [], noMdns: 'true' },
-      managed: { find: () => Promise.reject(error) },
+      managed: { find: () => Promise.reject(failure) },
     });
     return joinCluster(parts, { token: '' }, { ...TOKEN, ...(lasting && { lasting }) });
   };

@@ -29,7 +29,14 @@ import type { Sources } from './sources.ts';
 /** Timeout for etcd to answer a new host. */
 const JOIN_MS = 5_000;
 /** The error codes that `join` passes on to the user. It reports most other failures as CLUSTER_UNREACHABLE. */
-const JOIN_REFUSALS = ['HOST_LOCKOUT', 'FIREWALL_LOST', 'FIREWALL_SET', 'PROTECTION_LOST', 'FLOATING_EXISTS', 'JOIN_REFUSED'];
+const JOIN_REFUSALS = [
+  'HOST_LOCKOUT',
+  'FIREWALL_LOST',
+  'FIREWALL_SET',
+  'PROTECTION_LOST',
+  'FLOATING_EXISTS',
+  'JOIN_REFUSED',
+];
 
 export function openStoreOf({ membership, files }: Admitted, log: Log): Promise<Store> {
   const { authority, certificate, key } = files;
