@@ -14,9 +14,9 @@ test('weir network create sends both subnets and the options, and warns about ig
   );
   assert.equal(
     out,
-    'Network shop is ready: 10.9.0.0/24, fd09::/64\nWarning: network shop: option a=b=c has no effect\n',
+    'Created network shop: 10.9.0.0/24, fd09::/64\nWarning: network shop: option a=b=c has no effect\n',
   );
-  assert.deepEqual(agent.requests[0]?.body, {
+  assert.deepEqual(agent.requests.at(-1)?.body, {
     name: 'shop',
     subnets: SHOP.subnets,
     gateways: [],

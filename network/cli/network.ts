@@ -60,8 +60,8 @@ function networkSpec(name: string, options: CreateOptions): api.NetworkSpec {
   };
 }
 
-function readyText(network: api.Network): string {
-  return `Network ${network.name} is ready: ${network.subnets.join(', ')}\n${ignoredOptions(network).join('')}`;
+function createdText(network: api.Network, isNew: boolean): string {
+  return `${isNew ? 'Created' : 'Unchanged'} network ${network.name}: ${network.subnets.join(', ')}\n${ignoredOptions(network).join('')}`;
 }
 
 /** Returns `name`. Refuses an empty name and one of only dots, which would change the path of the request's URL. */
@@ -91,8 +91,11 @@ export function addNetworkChanges(group: Command, context: Context): void {
     .action(async (name: string, options: CreateOptions, command: Command) => {
       const body = networkSpec(requireName(name), options);
       const client = context.client(command);
+      const before = await client.call('listNetworks').catch((): api.Network[] => []);
       const network = await client.call('createNetwork', { body, outcomeHint });
-      await show(context.io, options, network, readyText);
+      await show(context.io, options, network, (made) =>
+        createdText(made, !before.some(({ id }) => id === made.id)),
+      );
     });
   group
     .command('delete')

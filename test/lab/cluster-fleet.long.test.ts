@@ -112,7 +112,7 @@ test('a living host is not replaced, even with a stopped agent', async () => {
 test('the script runs again while hosts are killed and replaced, and no other agent restarts', async () => {
   const starts = (): number[] =>
     ['core1', 'core3', 'web5'].map(
-      (name) => fleet.hosts.get(name)!.agentLog(Infinity).split(' is ready').length,
+      (name) => fleet.hosts.get(name)!.agentLog(Infinity).split('starting again').length - 1,
     );
   const before = starts();
   for (const name of ['core2', 'web10', 'web11']) await fleet.kill(name);
@@ -126,8 +126,8 @@ test('the script runs again while hosts are killed and replaced, and no other ag
     [await members(), starts(), before],
     [
       ['192.168.81.1', '192.168.81.22', '192.168.81.3'],
-      [3, 3, 3],
-      [3, 3, 3],
+      [1, 1, 1],
+      [1, 1, 1],
     ],
   );
 });
