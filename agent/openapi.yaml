@@ -3124,7 +3124,7 @@ components:
       properties:
         name: { type: string }
         address: { type: string, description: Empty if the host has no uplink }
-        isTemporary: { type: boolean, description: 'Whether it has joined as temporary, if it runs' }
+        isTemporary: { type: boolean, description: Whether it has joined as temporary }
         labels:
           { type: array, description: 'Its setting node-labels, if it is known', items: { type: string } }
         prefixes: { type: array, description: Subnets of its networks, items: { type: string } }

@@ -25,7 +25,16 @@ export {
 } from './mesh-settings.ts';
 export { Claims } from './claims/claims.ts';
 export { Confirmations } from './nodes/confirmations.ts';
-export { CONTAINERS, evict, HOSTS, isEvicted, readmit, TEMPORARY, watchEviction } from './nodes/eviction.ts';
+export {
+  CONTAINERS,
+  evict,
+  HOSTS,
+  isEvicted,
+  readmit,
+  SILENT,
+  TEMPORARY,
+  watchEviction,
+} from './nodes/eviction.ts';
 export {
   isRevoked,
   recordCertificate,

@@ -245,6 +245,12 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
     concerns: 'cluster/managed base/kvstore/etcd packaging',
   },
   {
+    name: 'clusters with the last release',
+    files: 'span-growth',
+    peers: 'release-5d44c1eb',
+    concerns: CLUSTER,
+  },
+  {
     name: 'clusters',
     files: `churn cluster cluster-* encryption health lost-member managed-cluster native-routing own-networks small-mtu span-*
       swarm`,

@@ -1107,7 +1107,7 @@ export interface Node {
   name: string;
   /** Empty if the host has no uplink */
   address: string;
-  /** Whether it has joined as temporary, if it runs */
+  /** Whether it has joined as temporary */
   isTemporary?: boolean;
   /** Its setting node-labels, if it is known */
   labels?: string[];

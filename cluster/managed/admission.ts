@@ -10,7 +10,7 @@ import type { Store } from '../../base/kvstore/index.ts';
 import type { KeyPair } from '../certificates/authority.ts';
 import { loadSigning } from '../certificates/load.ts';
 import { isRecorded, recordCertificate } from '../certificates/revocations.ts';
-import { readmit } from '../nodes/eviction.ts';
+import { readmit, SILENT } from '../nodes/eviction.ts';
 import { hasBlock } from '../claims/identity-blocks.ts';
 import { etcdUrl } from './etcd-process.ts';
 import { JOIN_PORT } from './join-protocol.ts';
@@ -84,12 +84,12 @@ export async function revokeTokens(store: Store, { keepsLasting = false } = {}):
  * name, set `node-name` on this one. The name and the address of a host that is switched off stay reserved; if that
  * host is lost for good, join with `--replace`.
  */
-export async function requireToken(store: Store, secret: string): Promise<void> {
+export async function requireToken(store: Store, secret: string): Promise<StoredToken> {
   const found = await store.get(SECRETS + certificateFingerprint(secret));
   if (found === undefined)
     throw new UserError(
       'JOIN_REFUSED',
-      'the token is not valid; run `weir cluster token` there for a new one',
+      'the token is not valid; run `weir cluster token` there for a new one, or `weir cluster token create` for a lasting one',
     );
   const expired = tokenExpiry((found.value as { expires?: number } | undefined)?.expires ?? 0, 'that host');
   if (expired !== undefined)
@@ -97,6 +97,7 @@ export async function requireToken(store: Store, secret: string): Promise<void> 
       'JOIN_REFUSED',
       `${expired}; run \`weir cluster token\` there for a new one, or if it is new, correct the clocks of the cluster's hosts`,
     );
+  return found.value as StoredToken;
 }
 
 export function nameIsTaken(name: string): UserError {
@@ -113,10 +114,18 @@ export function nameIsTaken(name: string): UserError {
  */
 export async function admit(
   store: Store,
-  { secret, name, address, request }: JoinRequest,
+  { secret, name, address, request, isReturn, isTemporary }: JoinRequest,
   { urls, names }: { urls: string[]; names: readonly string[] },
 ): Promise<Admission> {
-  await requireToken(store, secret);
+  const { lasting } = await requireToken(store, secret);
+  // Such a host would run etcd, which the next scale-in would then take away.
+  if (lasting?.temporarySeconds !== undefined && isTemporary !== true)
+    throw new UserError(
+      'JOIN_REFUSED',
+      'the token is for temporary hosts, which needs a newer weir on this one',
+    );
+  if (isReturn === true && (await store.get(SILENT + name)) === undefined)
+    throw new UserError('JOIN_REFUSED', 'it was evicted on purpose, or replaced');
   if (names.includes(name)) throw nameIsTaken(name);
   // A host that is switched off is not in `names`, but still has its block of identity numbers.
   if (await hasBlock(store, name))

@@ -52,6 +52,10 @@ export interface JoinRequest {
   request: string;
   /** Whether a dead host with this name or address may be evicted. */
   replaces?: boolean;
+  /** Whether the host asks by itself, after an eviction. */
+  isReturn?: boolean;
+  /** Whether it joins as temporary. Version 0.4.0 cannot. */
+  isTemporary?: boolean;
 }
 
 export interface Admission {

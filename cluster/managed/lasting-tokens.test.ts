@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
-import { createToken, keepAuthority, requireToken, revokeTokens } from './admission.ts';
+import { admit, createToken, keepAuthority, requireToken, revokeTokens } from './admission.ts';
 import { createLastingToken, listLastingTokens, revokeLastingToken } from './lasting-tokens.ts';
 import { decodeToken } from './token.ts';
 
@@ -44,4 +44,24 @@ test('a name gives one token, also when it is created twice at once, and the lis
     ['name', 'temporarySeconds', 'createdAt'],
   ]);
   await assert.rejects(create({ ...WEB, temporarySeconds: 60 }), { code: 'TOKEN_EXISTS' });
+});
+
+test('a token for temporary hosts admits no permanent one, and a host returns only after an eviction for silence', async () => {
+  const { store, create } = await cluster();
+  const wanted = {
+    secret: decodeToken(await create()).secret,
+    name: 'web1',
+    address: '192.0.2.2',
+    request: '',
+  };
+  const attempt = (more: object): Promise<unknown> =>
+    admit(store, { ...wanted, ...more }, { urls: [], names: ['web1'] });
+  await assert.rejects(attempt({}), /for temporary hosts/);
+  await assert.rejects(attempt({ isTemporary: true, isReturn: true }), /evicted on purpose/);
+  await store.put('silent/web1', true);
+  await assert.rejects(
+    attempt({ isTemporary: true, isReturn: true }),
+    /has a host web1 already/,
+    'the next check',
+  );
 });

@@ -264,13 +264,13 @@ export class ManagedCluster {
   async apply(
     { host, authority, token }: Contact,
     { address, card }: AdvertisedAddress,
-    { replaces = false, temporarySeconds = 0 } = {},
+    { replaces = false, isReturn = false, temporarySeconds = 0 } = {},
   ): Promise<Admitted> {
     const { node: name } = this.#options;
     const { cluster, secret } = token;
     const { createRequest } = await loadSigning();
     const { request, key } = await createRequest(name);
-    const wanted = { secret, name, address, request, ...(replaces && { replaces }) };
+    const wanted = { secret, name, address, request, replaces, isReturn, isTemporary: temporarySeconds > 0 };
     const { certificate, urls, isEncrypted = false } = await requestAdmission(host, authority, wanted);
     return {
       membership: {

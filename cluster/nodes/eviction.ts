@@ -16,6 +16,8 @@ export const CONTAINERS = 'containers/';
 export const HOSTS = 'hosts/';
 /** The key prefix of temporary hosts. The value has the `seconds` of silence after which the host is evicted. */
 export const TEMPORARY = 'temporary/';
+/** The key prefix of the hosts that were evicted only for their silence, and so may return by themselves. */
+export const SILENT = 'silent/';
 
 /**
  * Deletes all claims and records of a host. Resolves to false if it has none. If the host runs with another name now, it

@@ -435,6 +435,16 @@ export class DockerClient {
     }
   }
 
+  /** Restarts a container, so that it gets new addresses. Resolves to false for one with `--ip`, which would not start again. */
+  async restartForAddress(name: string): Promise<boolean> {
+    const container = this.#docker.getContainer(name);
+    const { Networks } = (await container.inspect()).NetworkSettings;
+    const fixed = Object.values(Networks).map(({ IPAMConfig }) => (IPAMConfig ?? {}) as object);
+    if (fixed.some((addresses) => Object.values(addresses).some(Boolean))) return false;
+    await container.restart();
+    return true;
+  }
+
   /** Ends a container at once; its restart policy does not start it again. Resolves to whether it was running. */
   async kill(containerId: string, signal: AbortSignal): Promise<boolean> {
     // Docker answers this only when a start in progress has ended

@@ -15,7 +15,7 @@ import {
 import type { Watch } from '../../base/kvstore/index.ts';
 import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
 import type { Cluster, Question } from '../../cluster/index.ts';
-import { dockerPluginSubsystem, ownNetworksSubsystem } from '../../driver/feature.ts';
+import { dockerPluginSubsystem, dockerSubsystem, ownNetworksSubsystem } from '../../driver/feature.ts';
 import {
   datapathSubsystem,
   endpointsSubsystem,
@@ -210,6 +210,7 @@ export const clusterSyncSubsystem = defineSubsystem({
   name: 'cluster',
   needs: [
     storeSubsystem,
+    dockerSubsystem,
     auditLogSubsystem,
     clusterSubsystem,
     identitiesSubsystem,

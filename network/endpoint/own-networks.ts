@@ -191,7 +191,7 @@ export class OwnNetworks {
       );
     if (this.named(name) !== undefined)
       throw new UserError('NETWORK_EXISTS', `network ${name} exists already`, {
-        hint: 'containers of every runtime can join it',
+        hint: 'compare its subnets, --internal, --ipv6 and options in `weir network list -o json`; containers of every runtime can join it',
       });
   }
 

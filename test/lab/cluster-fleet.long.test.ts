@@ -131,3 +131,22 @@ test('the script runs again while hosts are killed and replaced, and no other ag
     ],
   );
 });
+
+test('temporary hosts return by themselves after an outage, although others have got their addresses', async () => {
+  const away = ['web4', 'web5'];
+  const reconnects = await Promise.all(away.map((name) => fleet.cutOff(name)));
+  const isEvicted = async (): Promise<boolean> =>
+    !(await callApi<api.Node[]>(first, '/v1/nodes')).some(({ name }) => away.includes(name));
+  await until('they are evicted', isEvicted, SLOW_MS);
+  await Promise.all([add('web22', 23), add('web23', 24)]);
+  await Promise.all(['web22', 'web23'].map(startScript));
+  for (const reconnect of reconnects) await reconnect();
+  await startScript('web5');
+  await until(
+    'they are back',
+    async () => (await callApi<api.Node[]>(first, '/v1/nodes')).length === fleet.hosts.size,
+    SLOW_MS,
+  );
+  await expectWorking();
+  assert.match(away.map((name) => fleet.hosts.get(name)!.agentLog(Infinity)).join(), /restarted a container/);
+});

@@ -34,6 +34,13 @@ export class Fleet implements AsyncDisposable {
     return host;
   }
 
+  /** Cuts a machine off until the returned function is called. */
+  async cutOff(name: string): Promise<() => Promise<void>> {
+    const { machine } = this.hosts.get(name)!;
+    await this.#segment.disconnect(machine);
+    return () => this.#segment.reconnect(machine);
+  }
+
   /** Ends a machine for good. It cannot tell the others. */
   async kill(name: string): Promise<void> {
     const host = this.hosts.get(name)!;

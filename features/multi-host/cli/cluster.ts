@@ -15,6 +15,7 @@ import {
   type OutputOptions,
   show,
   table,
+  usage,
   withOutput,
 } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
@@ -237,6 +238,8 @@ function addJoin(group: Command, context: Context): void {
     .option('--force', FORCE_HELP)
     .action(async (token: string, host: string | undefined, options: Options, command: Command) => {
       const [{ io }, client] = [context, context.client(command)];
+      if (token.trim() === '')
+        throw usage('the token is empty', 'write the one that `weir cluster token` prints');
       const { skipCheck, force, replace, temporary } = options;
       const body = {
         token: token.trim(),

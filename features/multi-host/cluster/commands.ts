@@ -37,7 +37,7 @@ import { addressOfNode, PENDING_KEY } from '../../../network/index.ts';
 import { requireCluster } from './cluster-view.ts';
 import { evictHost, removeMember } from './evict-host.ts';
 import { chooseAdvertisedAddress } from './advertised-address.ts';
-import { confirmMembership, joinCluster, openStoreOf } from './join.ts';
+import { confirmMembership, joinCluster, leaving, openStoreOf } from './join.ts';
 import { collectRemains, requireLost, withRecoveryHint } from './recovery.ts';
 import type { Sources } from './sources.ts';
 
@@ -141,13 +141,14 @@ export class ClusterCommands {
     }
   }
 
-  /** Joins the cluster of a token. Changes nothing if this host belongs to it already. */
-  join(request: api.JoinRequest): Promise<api.JoinedCluster> {
+  /** Joins the cluster of a token. Changes nothing if this host belongs to it already. `isReturn` is for returning.ts. */
+  join(request: api.JoinRequest, { isReturn = false } = {}): Promise<api.JoinedCluster> {
     return this.#serially(async () => {
       const token = decodeToken(request.token);
+      if (this.#parts.managed.isLeaving) throw leaving();
       if (this.#parts.managed.belongsTo(token)) return confirmMembership(this.#parts, request, token);
       this.#requireNoCluster();
-      const joined = await joinCluster(this.#parts, request, token);
+      const joined = await joinCluster(this.#parts, { ...request, isReturn }, token);
       this.#restart();
       return joined;
     });

@@ -104,6 +104,10 @@ async function handleEviction(environment: Environment, parts: Sources, cluster:
   await readmit(cluster.store, config.nodeName);
 }
 
+export async function hasLeftByEviction({ store }: Sources): Promise<boolean> {
+  return (await store.get(EVICTED_FROM)) !== undefined;
+}
+
 /** Forgets an earlier eviction, when this host belongs to a cluster again. */
 export async function forgetEviction({ store }: Sources): Promise<void> {
   if ((await store.get(EVICTED_FROM)) !== undefined) await store.delete(EVICTED_FROM).catch(() => {});

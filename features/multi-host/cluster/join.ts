@@ -16,6 +16,7 @@ import {
   openShared,
   prepare,
   SERVER_NAME,
+  SILENT,
   takeReserved,
   TEMPORARY,
   type Token,
@@ -24,6 +25,7 @@ import {
 import { hasAddress, mdnsAddresses } from '../../../network/index.ts';
 import { removeStaleCopies } from '../definitions/networks.ts';
 import { chooseAdvertisedAddress } from './advertised-address.ts';
+import { keepRequest } from './returning.ts';
 import type { Sources } from './sources.ts';
 
 /** Timeout for etcd to answer a new host. */
@@ -37,6 +39,8 @@ const JOIN_REFUSALS = [
   'FLOATING_EXISTS',
   'JOIN_REFUSED',
 ];
+
+type Request = api.JoinRequest & { isReturn?: boolean };
 
 export function openStoreOf({ membership, files }: Admitted, log: Log): Promise<Store> {
   const { authority, certificate, key } = files;
@@ -53,6 +57,11 @@ function temporarySecondsOf(request: api.JoinRequest, { lasting }: Token): numbe
   return request.temporarySeconds ?? lasting?.temporarySeconds;
 }
 
+/** Returns the error for a join while the agent still leaves a cluster. */
+export function leaving(): UserError {
+  return new UserError('JOIN_PENDING', 'this host is leaving its cluster first');
+}
+
 /** Answers a join of a host that belongs to the token's cluster already. Rejects if it asks for something else. */
 export async function confirmMembership(
   { managed, cluster }: Pick<Sources, 'managed' | 'cluster'>,
@@ -61,8 +70,7 @@ export async function confirmMembership(
 ): Promise<api.JoinedCluster> {
   const { cluster: name, address, temporarySeconds } = managed.membership!;
   // A host that was evicted while it was off leaves by itself in a moment, and can then join anew.
-  if (managed.isLeaving || (cluster?.store.isConnected === false && (await managed.wasEvicted())))
-    throw new UserError('JOIN_PENDING', `this host is leaving cluster ${name}`);
+  if (cluster?.store.isConnected === false && (await managed.wasEvicted())) throw leaving();
   const wanted = temporarySecondsOf(request, token) ?? temporarySeconds;
   if ((request.address ?? address) === address && wanted === temporarySeconds)
     return { name, address, isUnchanged: true };
@@ -77,7 +85,7 @@ export async function confirmMembership(
 }
 
 /** Finds the cluster, requests admission, and checks the network. */
-async function getAdmitted(parts: Sources, request: api.JoinRequest, token: Token): Promise<Admitted> {
+async function getAdmitted(parts: Sources, request: Request, token: Token): Promise<Admitted> {
   const { config, datapath, managed } = parts;
   const { host, address, skipCheck } = request;
   const contact = await managed.find(request.token, {
@@ -87,8 +95,9 @@ async function getAdmitted(parts: Sources, request: api.JoinRequest, token: Toke
   });
   const advertised = chooseAdvertisedAddress(parts, { address, source: contact.source });
   const temporarySeconds = temporarySecondsOf(request, token) ?? 0;
-  const replaces = request.replace === true || token.lasting !== undefined;
-  const admitted = await managed.apply(contact, advertised, { replaces, temporarySeconds });
+  const isReturn = request.isReturn === true;
+  const replaces = !isReturn && (request.replace === true || token.lasting !== undefined);
+  const admitted = await managed.apply(contact, advertised, { replaces, isReturn, temporarySeconds });
   if (skipCheck !== true)
     await checkPaths(contact, {
       ...admitted.membership,
@@ -112,6 +121,7 @@ async function register(parts: Sources, admitted: Admitted, isForced: boolean): 
     for (const data of hooks.data) await data.requireJoinable(local, store);
     const id = await prepare(parts, { local, shared: store }, JOIN_MS);
     await (seconds === undefined ? store.delete(TEMPORARY + node) : store.put(TEMPORARY + node, { seconds }));
+    await store.delete(SILENT + node);
     for (const data of hooks.data) await data.share(local, store);
     // If this host joins again after `weir cluster recover` on another host, the cluster has kept the addresses of
     // its containers reserved under its name. This turns these reservations into the host's own claims.
@@ -140,12 +150,14 @@ function mayPass(error: unknown): boolean {
 /** Joins a cluster. The agent must restart afterwards. Nobody watches a join with a lasting token, so that one is repeated. */
 export async function joinCluster(
   parts: Sources,
-  request: api.JoinRequest,
+  request: Request,
   token: Token,
 ): Promise<api.JoinedCluster> {
   try {
     const admitted = await getAdmitted(parts, request, token);
     const replacedRules = await register(parts, admitted, request.force === true);
+    const mayReturn = token.lasting !== undefined && admitted.membership.temporarySeconds !== undefined;
+    await keepRequest(parts.store, mayReturn ? request : undefined);
     await parts.managed.enter(admitted);
     return { name: admitted.membership.cluster, address: admitted.membership.address, replacedRules };
   } catch (error) {

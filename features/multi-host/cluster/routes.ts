@@ -19,6 +19,7 @@ import {
   formatProblem,
   listLastingTokens,
   revokeLastingToken,
+  TEMPORARY,
   watchEviction,
   watchHosts,
 } from '../../../cluster/index.ts';
@@ -109,6 +110,12 @@ function readBackup(call: Call<'restoreCluster'>): api.ClusterBackup {
   return { cluster, entries };
 }
 
+/** Resolves to the keys of the temporary hosts, as far as etcd answers. */
+async function temporaryKeys({ cluster }: Sources): Promise<string[]> {
+  if (cluster?.store.isConnected !== true) return [];
+  return (await cluster.store.list(TEMPORARY).catch(() => [])).map(({ key }) => key);
+}
+
 /**
  * Returns the rows of `weir node list`: first the hosts whose agents run, then the others. A revision of 0 means unknown.
  */
@@ -133,12 +140,14 @@ async function nodeViews(parts: Sources): Promise<api.Node[]> {
       routing: local ? config.routing : (paths.get(name)?.routing ?? 'vxlan'),
     }),
   );
+  const temporary = await temporaryKeys(parts);
   const absent = [...paths]
     .filter(([name]) => cluster?.nodes.isPresent(name) === false)
     .map(([name, { address, routing }]): api.Node => ({
       name,
       address,
       routing,
+      ...(temporary.includes(TEMPORARY + name) && { isTemporary: true }),
       prefixes: [],
       version: '',
       revision: 0,

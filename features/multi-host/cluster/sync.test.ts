@@ -29,7 +29,14 @@ test('a task that waits for a lost etcd does not keep the others running when th
     containers: { beforeStart: [] },
     managed: {},
     datapath: { endpoints: {}, uplinks: {} },
-    networks: { onChange: event, onSpanRequest: event, onCopyCheck: event },
+    networks: {
+      onChange: event,
+      onSpanRequest: event,
+      onCopyCheck: event,
+      onClusterCheck: event,
+      onSliceRequest: event,
+      onFull: event,
+    },
     policy: { onChange: event },
     services: { onChange: event },
   });

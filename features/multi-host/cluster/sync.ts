@@ -26,6 +26,7 @@ import {
   type Watch,
 } from '../../../base/kvstore/index.ts';
 import type { Cluster, ManagedCluster } from '../../../cluster/index.ts';
+import type { DockerClient } from '../../../driver/index.ts';
 import type { Ipam } from '../../../ipam/index.ts';
 import type { Datapath } from '../../../network/datapath/index.ts';
 import type {
@@ -42,10 +43,19 @@ import { openDefinitions } from '../definitions/definitions.ts';
 import type { Encryption } from '../encryption/encryption.ts';
 import type { ClusterHosts } from '../hosts.ts';
 import type { MembershipHooks } from './sources.ts';
-import { evictionHandler, followEviction, forgetEviction, wasEvicted, withEviction } from './eviction.ts';
+import {
+  evictionHandler,
+  followEviction,
+  forgetEviction,
+  hasLeftByEviction,
+  wasEvicted,
+  withEviction,
+} from './eviction.ts';
 import { compareHosts } from './hosts-behind.ts';
 import { openManagedCluster } from './managed.ts';
 import { multiHostOptions } from './multi-host-options.ts';
+import { ClusterCommands } from './commands.ts';
+import { readdressing, returnTask } from './returning.ts';
 import { clusterChecks } from './status.ts';
 
 const PUBLISH_MS = 1_000;
@@ -71,6 +81,7 @@ interface Sources {
   endpoints: Endpoints;
   networkSpecs: NetworkSpecs;
   auditLog: AuditLog;
+  docker: DockerClient;
   networkUsers: ConfiguredContainers;
   cluster: Cluster | undefined;
   managed: ManagedCluster;
@@ -80,17 +91,31 @@ interface Sources {
   encryption: Encryption | undefined;
 }
 
-/** Returns the subsystem. On a single host, it has only the lines of `weir status`. */
+/** Returns the subsystem of a host in no cluster: the lines of `weir status`, and the return after an eviction. */
+function openSingleHost({ supervisor, log }: Environment, parts: Sources): Subsystem {
+  const status = clusterChecks(parts);
+  const task = returnTask({
+    store: parts.store,
+    log,
+    wasEvicted: () => hasLeftByEviction(parts),
+    join: (request) => new ClusterCommands(parts).join(request, { isReturn: true }),
+  });
+  return {
+    status: { ...status, kvstore: async () => withEviction(parts, await status.kvstore()) },
+    ...backgroundTasks(supervisor, [task]),
+  };
+}
+
 export function openClusterSync(environment: Environment, parts: Sources): Subsystem {
   const { cluster, containers, hosts, policy } = parts;
-  if (cluster === undefined || containers === undefined || hosts === undefined) {
-    const status = clusterChecks(parts);
-    return { status: { ...status, kvstore: async () => withEviction(parts, await status.kvstore()) } };
-  }
+  if (cluster === undefined || containers === undefined || hosts === undefined)
+    return openSingleHost(environment, parts);
   const { nodes, store } = cluster;
   const span = { ...parts, ...multiHostOptions(environment, parts, cluster), containers };
   const changes = countChanges(parts, cluster);
-  const definitions = openDefinitions({ ...span, changes, claimants: parts.networkUsers });
+  const isTemporary = parts.managed.membership?.temporarySeconds !== undefined;
+  const readdress = isTemporary ? readdressing(parts.docker, environment.log) : undefined;
+  const definitions = openDefinitions({ ...span, changes, claimants: parts.networkUsers, readdress });
   const problems = (): string[] => [
     ...definitions.problems(),
     ...containers.announcements.problems,

@@ -82,7 +82,7 @@ test('a host is evicted only if it is temporary, and a sign of life starts its t
   assert.deepEqual(world.evicted, []);
   pass(1);
   await turnover.removeTemporary();
-  assert.deepEqual(world.evicted, ['old']);
+  assert.deepEqual([world.evicted, (await store.get('silent/old'))?.value], [['old'], true]);
 });
 
 test('a host is not evicted out of turn, or after a successor has got its name', async (t) => {

@@ -9,7 +9,7 @@
  */
 import { describeError, KeyedLock, type Log, UserError } from '../../../base/core/index.ts';
 import type { Store } from '../../../base/kvstore/index.ts';
-import { firstWithName, type Silence, TEMPORARY, type Turn } from '../../../cluster/index.ts';
+import { firstWithName, type Silence, SILENT, TEMPORARY, type Turn } from '../../../cluster/index.ts';
 
 /** The silence after which a successor may replace a host. A reboot of a virtual machine usually takes less. */
 const REPLACE_SECONDS = 30;
@@ -81,16 +81,17 @@ export class Turnover {
         key.slice(TEMPORARY.length),
         seconds,
         `it is temporary, and was silent for ${seconds} s`,
+        true,
       );
     }
   }
 
   /** Never rejects: both callers try again. */
-  #evictIfSilent(name: string, seconds: number, cause: string): Promise<void> {
+  #evictIfSilent(name: string, seconds: number, cause: string, mayReturn = false): Promise<void> {
     const { silence, log } = this.#options;
     if (this.#leaving.has(name) || !silence.hasLasted(name, seconds)) return Promise.resolve();
     const done = this.#lock
-      .run('', () => this.#evictInTurn(name, seconds, cause))
+      .run('', () => this.#evictInTurn(name, seconds, cause, mayReturn))
       .catch((error: unknown) =>
         log.warn('cannot evict a dead host yet', { host: name, reason: describeError(error) }),
       )
@@ -99,14 +100,16 @@ export class Turnover {
     return done;
   }
 
-  async #evictInTurn(name: string, seconds: number, cause: string): Promise<void> {
+  async #evictInTurn(name: string, seconds: number, cause: string, mayReturn: boolean): Promise<void> {
     const { store, silence, turn, evict, hosts } = this.#options;
     const id = await firstWithName(store, name);
     if (!(await turn.take())) return;
     try {
       // Another host may have evicted it meanwhile, and a successor may have its name.
       const isSame = id === (await firstWithName(store, name)) && hosts().has(name);
-      if (isSame && silence.hasLasted(name, seconds)) await evict(name, cause);
+      if (!isSame || !silence.hasLasted(name, seconds)) return;
+      if (mayReturn) await store.put(SILENT + name, true);
+      await evict(name, cause);
     } finally {
       await turn.release();
     }

@@ -40,7 +40,9 @@ export async function claimAddresses({
   slices,
   networks,
   services,
+  readdress,
 }: Pick<MultiHostOptions, 'networks' | 'services'> & {
+  readdress?: ((container: string) => void) | undefined;
   containers: ClusterContainers;
   slices: Slices;
 }): Promise<string[]> {
@@ -54,9 +56,10 @@ export async function claimAddresses({
     }
   };
   for (const { subnet, address, container } of containers.own.addresses())
-    await claim(subnet, address, () =>
-      conflicts.push(`recreate container ${container}: its address ${address} belongs to another host`),
-    );
+    await claim(subnet, address, () => {
+      conflicts.push(`recreate container ${container}: its address ${address} belongs to another host`);
+      readdress?.(container);
+    });
   const subnets = networks
     .list()
     .flatMap(({ isSpanned, isOfSwarm, pools }) => (isSpanned === true && isOfSwarm !== true ? pools : []))

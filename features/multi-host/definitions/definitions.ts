@@ -31,6 +31,8 @@ interface Options extends MultiHostOptions {
   endpoints: Endpoints;
   /** The containers of this host, also stopped ones. A network that one of them uses is not removed. */
   claimants?: ConfiguredContainers;
+  /** Gives a new address to a container whose address another host has. Default: only the status reports it. */
+  readdress?: ((container: string) => void) | undefined;
   /** Counts the changes of this host and of the cluster. */
   changes: () => number;
 }
@@ -129,7 +131,13 @@ function openNetworks(
     },
     claim: async () => {
       await users.update(sharedNetworks.list());
-      const conflicts = await claimAddresses({ containers, slices, networks, services });
+      const conflicts = await claimAddresses({
+        containers,
+        slices,
+        networks,
+        services,
+        readdress: options.readdress,
+      });
       await claimInAdvance(cluster, { identities, ipam }, sharedNetworks);
       await releaseUnused(cluster, { ipam }, sharedNetworks.list());
       await services.assignAddresses();
