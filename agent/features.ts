@@ -36,6 +36,7 @@ import { namesFeature } from '../features/names/feature.ts';
 import { pageFeature } from '../features/page/feature.ts';
 import { psFeature } from '../features/ps/feature.ts';
 import { protectFeature } from '../features/protect/feature.ts';
+import { deadlinesFeature } from '../features/deadlines/feature.ts';
 import { sandboxFeature } from '../features/sandbox/feature.ts';
 import { secretsFeature } from '../features/secrets/feature.ts';
 import { multiHostFeature } from '../features/multi-host/feature.ts';
@@ -72,6 +73,7 @@ export const FEATURES: readonly Feature<AgentConfig>[] = [
   cutFeature,
   adoptFeature,
   suggestFeature,
+  deadlinesFeature,
   sandboxFeature,
   protectFeature,
   pageFeature,

@@ -7,6 +7,7 @@ import { get } from 'node:http';
 import { createLog, describeError, type Log, readBuild, Supervisor, UserError } from '../base/core/index.ts';
 import { tuneAllocator, requireHost } from '../base/kernel/index.ts';
 import { type EarlyLoad, loadEarly } from '../bpf/index.ts';
+import { ONCE } from '../features/deadlines/index.ts';
 import { parseMapSizes } from '../network/settings.ts';
 import { type CachedScript, openCodeCache } from './code-cache.ts';
 import { loadConfig } from './config/config.ts';
@@ -56,12 +57,17 @@ async function saveCode(script: CachedScript, runDir: string): Promise<void> {
 }
 
 async function run(argv: string[], script: CachedScript): Promise<AgentConfig | undefined> {
-  const loaded = loadConfig(argv);
+  const loaded = loadConfig(argv.filter((word) => word !== ONCE));
   if ('help' in loaded) {
     process.stdout.write(loaded.help);
     return undefined;
   }
-  const { config, settings } = loaded;
+  const { settings } = loaded;
+  const isOnce = argv.includes(ONCE);
+  // Docker's socket is left alone, because systemd may keep it open for the next agent.
+  const config = isOnce
+    ? { ...loaded.config, pluginSocket: `${loaded.config.runDir}/once.sock` }
+    : loaded.config;
   const log = createLog({ level: config.logLevel, format: config.logFormat });
   const supervisor = new Supervisor(log);
   superviseProcess(log, supervisor);
@@ -84,6 +90,7 @@ async function run(argv: string[], script: CachedScript): Promise<AgentConfig | 
     });
   }
   await agent;
+  if (isOnce) await (await agent).stop().then(() => process.exit(0));
   for (const signal of ['SIGTERM', 'SIGINT'] as const) {
     process.once(signal, () => {
       log.info('stopping, the datapath stays active', { signal });

@@ -206,9 +206,9 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   {
     name: 'scene "l7"',
     files:
-      'blocked-domains bridge-names dns-rules hubble loopback-dns protect requests-labels secret-access suggest-names',
+      'blocked-domains bridge-names deadlines dns-rules hubble loopback-dns protect requests-labels secret-access suggest-names',
     sharesProcess: 'by default',
-    concerns: `${PROXY} features/block features/names features/protect features/secrets features/suggest observe/hubble`,
+    concerns: `${PROXY} features/block features/deadlines features/names features/protect features/secrets features/suggest observe/hubble`,
   },
   {
     name: "Docker's bridges",

@@ -26,6 +26,7 @@ import {
 import { type AuditedChange, POLICY_KEY, readLargeState } from '../../network/index.ts';
 import { monitorSubsystem } from '../../observe/feature.ts';
 import { namedBy } from '../../observe/index.ts';
+import { deadlinesSubsystem } from '../deadlines/feature.ts';
 import { multiHostSubsystem } from '../multi-host/feature.ts';
 import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
 import { notifySubsystem } from '../notify/feature.ts';
@@ -189,20 +190,31 @@ export const expirySubsystem = defineSubsystem({
     networkApiSubsystem,
     auditLogSubsystem,
     redirectSubsystem,
+    deadlinesSubsystem,
     readySubsystem, // the proxies must still follow the rules when this closes
   ],
-  open: ({ protector, policy, audited, auditLog, redirect, supervisor, log }) => {
+  open: ({ protector, policy, audited, auditLog, redirect, deadlines, supervisor, log }) => {
     const audit = (change: AuditChange): void => auditLog.write({ origin: 'agent' }, change);
     const run = async (): Promise<number | undefined> => {
       if (protector.nextEnd <= Date.now())
         for (const reason of (await audited({ audit }, 'protect.expire', () => protector.expire())).notes)
           log.warn('learning has ended without the connections of a host', { reason });
+      deadlines?.set('protect', protector.nextEnd);
       const left = protector.nextEnd - Date.now();
       if (left === Infinity) return undefined;
       return left > 0 ? Math.min(left, WAIT_MS) : RETRY_MS;
     };
     let task: Task | undefined;
-    policy.onChange.add(() => void (protector.nextEnd < Infinity && task?.wake()));
+    policy.onChange.add(() => {
+      if (task === undefined || protector.nextEnd === Infinity) return;
+      task.wake();
+      try {
+        // The timer must be set before the command returns.
+        deadlines?.set('protect', protector.nextEnd);
+      } catch {
+        // The task tries again, and reports the error.
+      }
+    });
     const options = {
       name: 'end a learning or decision whose time is over',
       run,
@@ -213,6 +225,7 @@ export const expirySubsystem = defineSubsystem({
       if (task === undefined) return;
       await Promise.all([task.stop(), protector.withdrawal.withdraw(Infinity)]);
       await redirect.loading;
+      deadlines?.set('protect', Infinity);
     };
     return { serve: () => void (task = supervisor.start(options)), close };
   },

@@ -28,11 +28,13 @@ import {
   extensionsSubsystem,
   policyLabelsSubsystem,
   presetsSubsystem,
+  readySubsystem,
   redirectSubsystem,
   runtimeSubsystem,
 } from '../../network/feature.ts';
 import { clusterEndpoints, endpointViews } from '../../network/index.ts';
 import { monitorSubsystem } from '../../observe/feature.ts';
+import { deadlinesSubsystem } from '../deadlines/feature.ts';
 import { loopbackProxySubsystem } from '../l7/feature.ts';
 import { loopbackSlot } from '../l7/index.ts';
 import { relayedEvent } from '../names/index.ts';
@@ -94,6 +96,7 @@ export const allowsSubsystem = defineSubsystem({
     dockerSubsystem,
     monitorSubsystem,
     allowTableSubsystem,
+    deadlinesSubsystem,
   ],
   open: (inputs) => {
     const isProtected = (id: string): boolean => {
@@ -105,6 +108,7 @@ export const allowsSubsystem = defineSubsystem({
       {
         ...inputs,
         isProtected,
+        setDeadline: (time) => inputs.deadlines?.set('allows', time),
         trace: (query) => traceHere(inputs, query),
         traceInCluster: (query) => traceContainers(inputs, query),
         allEndpoints: () => clusterEndpoints(inputs),
@@ -134,7 +138,24 @@ export const allowsSubsystem = defineSubsystem({
             port: destinationPort,
           })),
     };
-    return { sharedRoutes, ...backgroundTasks(inputs.supervisor, [review]) };
+    return { allows, sharedRoutes, ...backgroundTasks(inputs.supervisor, [review]) };
+  },
+});
+
+/** Leaves no allow behind that could outlast its time: an agent without a timer suspends them when it stops. */
+const lastReviewSubsystem = defineSubsystem({
+  name: 'allows of a stopped agent',
+  needs: [
+    allowsSubsystem,
+    deadlinesSubsystem,
+    readySubsystem, // the proxies must still follow the rules when this closes
+  ],
+  open: ({ allows, deadlines }) => {
+    let hasServed = false;
+    const close = async (): Promise<void> => {
+      if (hasServed) await (deadlines === undefined ? allows.suspendTimed() : allows.review());
+    };
+    return { serve: () => void (hasServed = true), close };
   },
 });
 
@@ -278,4 +299,6 @@ const localhostSubsystem = defineSubsystem({
   },
 });
 
-export const sandboxFeature: Feature = { subsystems: [allowsSubsystem, jobsSubsystem, localhostSubsystem] };
+export const sandboxFeature: Feature = {
+  subsystems: [allowsSubsystem, lastReviewSubsystem, jobsSubsystem, localhostSubsystem],
+};

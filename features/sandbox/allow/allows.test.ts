@@ -100,6 +100,7 @@ class Host {
         },
         datapath: { enforcement, endpoints: { list } },
         isProtected: () => this.isProtected,
+        setDeadline: () => {},
         allEndpoints: async () => this.allEndpoints,
         traceInCluster: async (query) => this.trace(query),
         redirect: this.redirect,
@@ -407,3 +408,11 @@ for (const state of ['creating', 'disconnecting'] as const)
     await host.allows.review();
     assert.deepEqual(await host.stored(), []);
   });
+
+test('suspending takes only timed allows out of force, and keeps them stored', async (context) => {
+  const host = new Host(context);
+  await host.allows.add('box', { rules: [A] });
+  await host.allows.add('box', { rules: [B], seconds: 60 });
+  await host.allows.suspendTimed();
+  assert.deepEqual([host.ofProxy, await host.stored()], [[A], [A, B]]);
+});

@@ -58,6 +58,8 @@ interface OwnSources {
   requests: Pick<Requests, 'settled'>;
   /** Whether `weir protect` restricts the egress of a container. */
   isProtected(containerId: string): boolean;
+  /** Gets the time at which the first allow expires, or Infinity. */
+  setDeadline(time: number): void;
 }
 
 type Sources = CheckSources & RequestSources & ServerSources & OwnSources;
@@ -121,6 +123,7 @@ export class Allows {
       const added = items.map((rule): Allow => ({ rule, addedAt, ...expiry }));
       const allows = [...(known?.allows ?? []).filter(({ rule }) => !items.includes(rule)), ...added];
       if (allows.length > MAX_ALLOWS) throw tooMany(container);
+      this.#setDeadline(added);
       const record = known ?? (await this.#createRecord(container));
       await this.#widen(record, allows);
       const warnings = warningsAbout(this.#parts, container, items);
@@ -155,8 +158,26 @@ export class Allows {
       const failures: unknown[] = [];
       for (const record of this.#table.all())
         await this.#review(record).catch((error) => failures.push(error));
+      this.#setDeadline();
       if (failures.length > 0) throw failures[0];
     });
+  }
+
+  /** Takes the allows that would expire out of force. They stay stored, so the next agent restores them. */
+  suspendTimed(): Promise<void> {
+    return this.#lock.run('', async () => {
+      for (const record of this.#table.all()) {
+        const timed = record.allows.filter(({ expiresAt }) => expiresAt !== undefined);
+        if (timed.length > 0) await this.#narrow(record, timed);
+      }
+    });
+  }
+
+  #setDeadline(added: readonly Allow[] = []): void {
+    const allows = [...this.#table.all().flatMap((record) => record.allows), ...added];
+    this.#parts.setDeadline(
+      allows.reduce((first, { expiresAt }) => Math.min(first, expiresAt ?? first), Infinity),
+    );
   }
 
   async #review(record: AllowRecord): Promise<void> {

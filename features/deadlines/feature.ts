@@ -1,0 +1,23 @@
+/** Gives `weir allow`, `weir protect` and `weir review` the timer that ends `--for` without a running agent (timer.ts). */
+import { join } from 'node:path';
+import { defineSubsystem, type Feature, storeSubsystem } from '../../base/feature/index.ts';
+import { isContained } from '../../base/kernel/index.ts';
+import { ONCE } from './index.ts';
+import { DeadlineTimer } from './timer.ts';
+
+const FILE = 'deadline';
+
+export const deadlinesSubsystem = defineSubsystem({
+  name: 'deadlines',
+  needs: [storeSubsystem], // Its lock keeps a second agent from the file.
+  open: ({ config }) => {
+    const words = [...process.execArgv, ...process.argv.slice(1)].filter((word) => word !== ONCE);
+    // All processes of a plugin or a pod end with its agent, so a timer would be of no use. Their runtime restarts them.
+    const deadlines = isContained()
+      ? undefined
+      : new DeadlineTimer(join(config.stateDir, FILE), [process.execPath, ...words, ONCE]);
+    return { deadlines, close: () => deadlines?.close() };
+  },
+});
+
+export const deadlinesFeature: Feature = { subsystems: [deadlinesSubsystem], stateFiles: [`${FILE}*`] };

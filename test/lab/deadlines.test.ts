@@ -1,0 +1,65 @@
+/** `--for` ends in time although no agent runs. */
+import assert from 'node:assert/strict';
+import { eventually } from '../../base/core/wait.test-support.ts';
+import { start } from './containers.ts';
+import { DRIVERS } from './driver.ts';
+import type { LabHost } from './host.ts';
+import { fetches, protect } from './protect-lab.ts';
+import { scene } from './scene.ts';
+
+const network = 'timed';
+let server = '';
+
+const { test } = scene('l7', async (host) => {
+  await host.docker('network', 'create', ...DRIVERS, network);
+  [server] = await Promise.all([
+    start(host, 'server', { network }),
+    start(host, 'box', { network, labels: ['weir.egress=none'] }),
+    start(host, 'learner', { network }),
+  ]);
+});
+
+/** Waits until a client has lost port 81 of the server, and the timer's agent has ended. The client must keep port 80. */
+async function expectEnd(host: LabHost, client: string) {
+  await eventually(async () => {
+    const { code } = await host.attemptIn(client, 'curl', '-sSf', '--connect-timeout', '1', `${server}:81`);
+    assert.equal(code, 28);
+  });
+  await fetches(host, client, server);
+  await eventually(() => host.run(['test', '!', '-S', '/run/weir/weir.sock']));
+}
+
+test('an allow expires after a kill of the agent, and the timer waits for the next one', async (host) => {
+  const allow = (port: number, time: string) => host.weir('allow', 'box', `server:${port}`, '--for', time);
+  await allow(80, '1h');
+  await allow(81, '1h');
+  await fetches(host, 'box', `${server}:81`);
+  await allow(81, '2s');
+  await host.killAgent();
+  await expectEnd(host, 'box');
+  const [timer, deadline] = (await host.run(['cat', '/var/lib/weir/deadline'])).split(' ');
+  assert.ok(Number(deadline) > Date.now() / 1_000 + 600);
+  await host.agent();
+  await host.weir('allow', 'box', '--remove', 'server:80');
+  await eventually(() => host.run(['sh', '-c', `! grep -qs weir-deadline /proc/${timer}/cmdline`]));
+  await eventually(() => host.run(['test', '!', '-e', '/var/lib/weir/deadline']));
+});
+
+test('learning for a time ends after a kill of the agent', async (host) => {
+  const names = ['learner'];
+  await protect(host, { action: 'learn', names });
+  await fetches(host, 'learner', server);
+  await eventually(async () => {
+    const plan = await protect(host, { action: 'enforce', names, dryRun: true });
+    assert.match(JSON.stringify(plan.added), /server/);
+  });
+  await protect(host, { action: 'enforce', names });
+  await protect(host, { action: 'learn', names, seconds: 2 });
+  await host.killAgent();
+  // An earlier attempt would be learned.
+  await eventually(() => host.run(['test', '!', '-e', '/var/lib/weir/deadline']));
+  await expectEnd(host, 'learner');
+  await host.agent();
+  await eventually(async () => assert.match(await host.weir('protect', '--list'), /^learner +enforced/m));
+  await protect(host, { action: 'remove', names });
+});
