@@ -331,8 +331,9 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
   {
     name: 'clients of MCP',
     files: 'mcp-clients',
-    peers: 'mcp-sdk',
-    concerns: 'features/l7/checker features/l7/loopback.ts features/sandbox/localhost.ts',
+    peers: 'mcp-sdk mcp-python',
+    concerns:
+      'features/l7/checker features/l7/haproxy/mcp-streams.ts features/l7/loopback.ts features/sandbox/localhost.ts',
   },
   {
     name: 'clients of presets',

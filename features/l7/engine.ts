@@ -169,6 +169,8 @@ export interface RequestRecord {
   secrets?: string[];
   /** Names of the headers that did not match a rule with the action `LOG`. */
   mismatches?: string[];
+  /** Set for a denied call whose client waits until its event stream ends (haproxy/mcp-streams.ts). */
+  endsStreams?: true;
 }
 
 export interface EngineOptions {

@@ -10,6 +10,15 @@ import { fieldKey, selectsName } from '../../policy/index.ts';
 /** The header in which a WebSocket lists its protocols. OpenAI takes a key as one of them. */
 export const PROTOCOLS_HEADER = 'sec-websocket-protocol';
 
+/** Stands for the parameters that GitLab also takes from a body of any type. */
+export const IN_BODY = '(body)';
+export const BODY_PARAMETERS: readonly string[] = [
+  'private_token',
+  'access_token',
+  'bearer_token',
+  'job_token',
+];
+
 /** `names` has patterns of DNS names. `fields` has headers in lower case, and query parameters after `?`. */
 const APIS: readonly { names: string; fields: string }[] = [
   { names: 'api.anthropic.com', fields: 'authorization x-api-key cookie' },
@@ -35,7 +44,7 @@ const APIS: readonly { names: string; fields: string }[] = [
   {
     names: 'gitlab.com',
     fields: `authorization private-token job-token deploy-token cookie
-      ?private_token ?access_token ?bearer_token ?job_token`,
+      ${BODY_PARAMETERS.map((name) => `?${name}`).join(' ')} ${IN_BODY}`,
   },
   { names: 'huggingface.co router.huggingface.co', fields: 'authorization cookie' },
   { names: 'registry.npmjs.org registry.yarnpkg.com', fields: 'authorization' },

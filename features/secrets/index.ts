@@ -11,7 +11,13 @@ export { certificatesAmong } from './authority/image-roots.ts';
 export { ServerIssuer } from './authority/server-issuer.ts';
 export { TRUST_TARGET, trustVariables } from './authority/trust.ts';
 export { type CommandRunner } from './command.ts';
-export { CREDENTIAL_FIELDS, credentialFields, PROTOCOLS_HEADER } from './credentials.ts';
+export {
+  BODY_PARAMETERS,
+  CREDENTIAL_FIELDS,
+  IN_BODY,
+  credentialFields,
+  PROTOCOLS_HEADER,
+} from './credentials.ts';
 export { checkSecretsLabel, usableSecrets } from './label.ts';
 export { headerValue, secretTexts, type Secret, type SecretName, type StoredSecret } from './secret.ts';
 export { Secrets } from './secrets.ts';

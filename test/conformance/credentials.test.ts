@@ -8,7 +8,7 @@ import { SecretValues } from '../../features/l7/interception/secret-values.ts';
 // past the index: no other part reads recipes
 import { changedSecret } from '../../features/secrets/change.ts';
 import type { Secret } from '../../features/secrets/index.ts';
-import { ENGINE, ProxyRig } from '../api/requests-rig.ts';
+import { ENGINE, ProxyRig, requestText } from '../api/requests-rig.ts';
 import { Clients, resolved, serveTls, siteSlot, world } from '../api/requests-sites-rig.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
@@ -97,6 +97,37 @@ describe('credentials', { skip: ENGINE === 'envoy' && 'Envoy refuses secrets' },
       '/jwt/auth',
       ...own.map((line) => line.toLowerCase()),
     ]);
+  });
+
+  test("GitLab's token in a body is refused, or overridden if it may be hidden", async () => {
+    await serve('gitlab.com', ofRecipe('gitlab'));
+    const post = async (type: string, body: string, target = '/api/v4/x') => {
+      const head = [`Content-Type: ${type}`, `Content-Length: ${body.length}`, 'Host: gitlab.com'];
+      const talk = await clients.talk(SITE, 'gitlab.com');
+      const count = seen.length;
+      const answer = await talk.send(requestText(`POST ${target}`, ...head) + body).response();
+      return seen.length > count ? seen.at(-1)!.url : `${answer.status} ${answer.body}`;
+    };
+    const [form, json] = ['application/x-www-form-urlencoded', 'application/json'];
+    const part = '--b\r\nContent-Disposition: form-data; name="job_token"\r\n\r\nother\r\n--b--';
+    for (const [type, body] of [
+      [form, 'a=1&private_token=other'],
+      [json, '{"a": 1, "access_token": "other"}'],
+      ['multipart/form-data; boundary=b', part],
+    ] as const)
+      assert.match(await post(type, body), /^403 weir: the body has a credential of its own/);
+    const empty = 'private_token=&access_token=&bearer_token=&job_token=';
+    for (const [type, body] of [
+      [form, 'private_%74oken=other'],
+      [json, String.raw`{"private_\u0074oken":"other"}`],
+      [json, String.raw`{"body":"set {\"private_token\":\"x\"}"}`],
+      [form, `a=${'x'.repeat(200_000)}&private_token=other`],
+    ] as const)
+      assert.equal(await post(type, body), `/api/v4/x?${empty}`, body.slice(0, 40));
+    assert.equal(await post(form, 'a=token', '/api/v4/x?b=1&job_token=2'), `/api/v4/x?b=1&${empty}`);
+    assert.equal(await post(json, '{"body":"text"}'), '/api/v4/x');
+    const push = '/a/b.git/git-receive-pack';
+    assert.equal(await post('application/x-git-receive-pack-request', '&job_token=a', push), push);
   });
 
   test("a key among a WebSocket's protocols is removed, and the others stay", async () => {

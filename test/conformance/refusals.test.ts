@@ -38,6 +38,7 @@ await rig.serve(
   createServer((request, response) => {
     if (request.method === 'POST')
       return void text(request).then(({ length }) => (posted.push(length), response.end()));
+    if (request.url === '/sse') return void response.write('event: endpoint\n\n');
     response.setHeader('content-type', 'application/x-git-receive-pack-advertisement');
     const refs = git('receive-pack --stateless-rpc --advertise-refs remote').toString();
     response.end(packets('# service=git-receive-pack\n') + refs);
@@ -154,5 +155,21 @@ describe('refusals', { skip: ENGINE === 'envoy' && 'Envoy refuses rules on opera
       seen.map(({ url }) => url),
       ['/next'],
     );
+  });
+});
+
+describe('the older transport of MCP', { skip: ENGINE === 'envoy' && 'Envoy has no rules on tools' }, () => {
+  test("a denied call of Python's SDK ends its event stream, and that of another client does not", async () => {
+    await allow('GET /sse', 'POST /messages tool search');
+    const stream = rig.connect(SLOT);
+    await stream.send(requestText('GET /sse')).read(/endpoint/);
+    const marks: unknown[] = [];
+    rig.engine.onRequest.add(
+      ({ verdict, endsStreams }) => void (verdict === 'denied' && marks.push(endsStreams)),
+    );
+    for (const agent of ['node', 'python-httpx/0.28.1'])
+      assert.equal((await send('/messages', '*/*', call('drop'), `User-Agent: ${agent}`)).status, 403);
+    await stream.read();
+    assert.deepEqual(marks.slice(-2), [undefined, true]);
   });
 });

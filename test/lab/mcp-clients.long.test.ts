@@ -81,3 +81,41 @@ lab.test('a denied call fails with its reason, and the session continues', async
   );
   assert.match(stdout, /^sse ".*403.*they allow: tool search.*\nsse ".*403.*\nsse called\n/m);
 });
+
+const PYTHON_CLIENT = `
+import anyio
+from mcp import ClientSession
+from mcp.client.sse import sse_client
+async def main():
+    async with sse_client('http://localhost:${PORT}/sse') as streams, ClientSession(*streams) as session:
+        await session.initialize()
+        try:
+            await session.call_tool('drop')
+        except Exception as error:
+            print('failed:', error)
+anyio.run(main)`;
+
+lab.test("a denied call of Python's SDK does not hang on the older transport", async (host) => {
+  const called: string[] = [];
+  const answer = mcpServer(called);
+  const server = createServer((request, response) => void answer(request, response)).listen({
+    fd: inside(host.machine, () => openServer('127.0.0.1', PORT, 'TCP')),
+  });
+  const python = peer('mcp-python');
+  const { stdout, stderr } = await runSandbox(
+    host,
+    ['--allow', `localhost:${PORT} /(sse|messages) tool search`],
+    [
+      '--rm',
+      ...MACHINE_PROGRAMS,
+      '-v',
+      `${python}:${python}:ro`,
+      IMAGE,
+      `${python}/bin/python`,
+      '-c',
+      PYTHON_CLIENT,
+    ],
+  );
+  server.close().closeAllConnections();
+  assert.deepEqual([stdout, called], ['failed: Connection closed\n', []], stderr);
+});

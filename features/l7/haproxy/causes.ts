@@ -18,6 +18,7 @@ const CAUSES = {
   host: 'the host of the request is not the server name of its connection',
   hostless: 'the request has no host that the certificate of the server could be for',
   body: 'the rules need the body of the request, which has not arrived in time',
+  credential: 'the body has a credential of its own, beside the secret that weir adds; remove that field',
   busy: 'the client has too many requests in progress',
   name: "the server's certificate is for another name",
   trust: "the server's certificate is not trusted or has expired; see the setting upstream-ca",
@@ -87,13 +88,13 @@ export function failureAnswers(): string[] {
  * says whether a user's rule has given the verdict. Some causes also correct the record:
  * - A request that never reached the server has sent no secrets.
  * - A connection that is not TLS, and on which no rule has decided, has passed.
- * - A request to a server with a wrong certificate counts as denied.
+ * - A request to a server with a wrong certificate, or with a credential in its body, counts as denied.
  */
 export function withCause(record: RequestRecord, field: string, isDecided: boolean): RequestRecord {
   const [cause = ''] = field.split('=', 1);
   const explained = { ...record, reason: CAUSES[cause as Cause] };
-  if (record.status === UNSENT) delete explained.secrets;
+  if (record.status === UNSENT || cause === 'credential') delete explained.secrets;
   if (cause === 'protocol' && !isDecided) explained.verdict = 'allowed';
-  if (cause === 'name' || cause === 'trust') explained.verdict = 'denied';
+  if (['name', 'trust', 'credential'].includes(cause)) explained.verdict = 'denied';
   return explained;
 }

@@ -37,9 +37,17 @@ import { type Branch, combine, type Combined } from './combine.ts';
 
 /**
  * The letters of tokens. `credential` removes the client's own credential (credentials-config.ts). `secret` and `log`
- * change nothing: they name a secret, or a mismatched header, for the record.
+ * change nothing: they name a secret, or a mismatched header, for the record. `stream` is only in records (mcp-streams.ts).
  */
-export const TOKEN = { remove: 'd', add: 'a', credential: 'c', secret: 's', log: 'l', refusal: '!' };
+export const TOKEN = {
+  remove: 'd',
+  add: 'a',
+  credential: 'c',
+  secret: 's',
+  log: 'l',
+  stream: 'e',
+  refusal: '!',
+};
 /** The prefix of a verdict's result which tells HAProxy to look up the header changes of the request. */
 export const MARK = 'C';
 /** The letter of the first token in a result whose only change is to replace one header. */

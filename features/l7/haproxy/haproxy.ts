@@ -41,6 +41,7 @@ import { findHaproxy } from './find.ts';
 import { HANDSHAKE, parseHandshake } from './handshake-record.ts';
 import { LoadedMaps, type MapChanges } from './loaded-maps.ts';
 import { bodyLines, joinMaps, slotLines, type SlotLines } from './maps.ts';
+import { McpStreams } from './mcp-streams.ts';
 import { loggedAt, recordParser, RING } from './records.ts';
 import { ReplacedLogs } from './replaced.ts';
 import { YOUNG_MS } from './rules-config.ts';
@@ -107,6 +108,7 @@ class Haproxy implements Engine {
   readonly #tlsSetup: SavedTlsSetup;
   readonly #certificates = new Certificates();
   readonly #sessions: ServerSessions;
+  readonly #streams = new McpStreams();
 
   constructor(options: HaproxyOptions) {
     this.#options = options;
@@ -346,6 +348,7 @@ class Haproxy implements Engine {
       : this.#parse(line, since);
     const lost = record === undefined ? /^(\d+) events? dropped/.exec(line)?.[1] : undefined;
     if (record !== undefined) this.onRequest.emit(this.#secretHeaders.hide(record));
+    if (record?.endsStreams && this.#process) void this.#streams.end(this.#process.path(SOCKET), record);
     if (lost !== undefined) this.onLost.emit(Number(lost));
   }
 

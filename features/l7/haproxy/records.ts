@@ -260,7 +260,7 @@ function unescape(text: string): string {
   );
 }
 
-type Changes = Partial<Pick<RequestRecord, 'verdict' | 'reason' | 'secrets' | 'mismatches'>>;
+type Changes = Partial<Pick<RequestRecord, 'verdict' | 'reason' | 'secrets' | 'mismatches' | 'endsStreams'>>;
 
 /** Adds what the log says about a request's header changes to its record. `notes` is the logged value of `NOTES`. */
 function withChanges(record: RequestRecord, notes = '-'): RequestRecord {
@@ -272,6 +272,7 @@ function parseChanges(notes: string): Changes {
     const found = notes.split('/').filter((each) => each.startsWith(letter));
     return [...new Set(found.map((each) => Buffer.from(each.slice(1), 'hex').toString()))].toSorted();
   };
+  if (namesOf(TOKEN.stream).length > 0) return { endsStreams: true };
   const [refusal] = namesOf(TOKEN.refusal);
   if (refusal !== undefined) return { verdict: 'denied', reason: REFUSALS[refusal as keyof typeof REFUSALS] };
   const [secrets, mismatches] = [namesOf(TOKEN.secret), namesOf(TOKEN.log)];

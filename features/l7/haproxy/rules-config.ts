@@ -36,6 +36,7 @@ import { OFFSET_LINE } from './combine.ts';
 import { BEFORE_ENTRY } from './denials.ts';
 import { IS_LOOPBACK } from './loopback-config.ts';
 import { ACTION, MAX_LAYERS } from './maps.ts';
+import { streamRules } from './mcp-streams.ts';
 import { KEEP_ENDS } from './records.ts';
 import { GETS_REFUSAL, protocolRules, refusalRules } from './refusal-config.ts';
 
@@ -218,6 +219,7 @@ export function decisionRules(
     ...OPERATION_TEXTS,
     `http-request set-var(txn.allowed) str(${LISTS_ALLOWED}),concat(,txn.key),map_regm(${SHARED}/${map}),ub64dec if ${HAS_WORDS} ${HAS_REQUEST} !${HAS_ENTRY}`,
     ...protocolRules(`!${IS_ALLOWED}`),
+    ...streamRules(`!${IS_ALLOWED}`),
     ...REFUSAL_TEXTS,
     ...refusalRules(),
     ...bodyRules(`!${IS_ALLOWED}`),
