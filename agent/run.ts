@@ -1,6 +1,6 @@
 /**
  * The process of `weir agent`: loads the configuration, starts the agent, and runs in the foreground until SIGTERM or
- * SIGINT. scripts/bundle makes one script of this file and its imports, whose compiled code is kept for the next start
+ * SIGINT. scripts/build.d/bundle makes one script of this file and its imports, whose compiled code is kept for the next start
  * (code-cache.ts).
  */
 import { get } from 'node:http';

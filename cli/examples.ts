@@ -65,7 +65,7 @@ function examplesOf(path: string): Example[] {
   return EXAMPLES.filter(([line]) => `${line} `.startsWith(`${path} `));
 }
 
-/** Formats examples as a section of the help. scripts/help-pages.js reads it as a list of terms with descriptions. */
+/** Formats examples as a section of the help. scripts/reference/help-pages.js reads it as a list of terms with descriptions. */
 function section(examples: readonly Example[]): string {
   return ['\nExamples:', ...examples.map(([line, effect]) => `  ${line}\n      ${effect}`)].join('\n');
 }

@@ -1,7 +1,7 @@
 /**
  * Locates the .proto files from which the agent builds, at run time, the gRPC API of Hubble, Cilium's client for
  * network flows. This file is in observe/ and not in observe/hubble/, so that the relative paths are right both from
- * dist/observe and from dist/bundle. Each file is listed by name, because scripts/runtime-files follows these paths.
+ * dist/observe and from dist/bundle. Each file is listed by name, because scripts/package.d/runtime-files follows these paths.
  */
 export const HUBBLE_PROTOS = [
   '../../observe/hubble/proto/flow.proto',

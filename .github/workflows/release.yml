@@ -57,7 +57,7 @@ jobs:
       - name: Install the tools
         run: sudo apt-get update && sudo apt-get install -y busybox-static rpm
       - name: Start each form
-        run: sudo scripts/try-release release
+        run: sudo scripts/package.d/try-release release
 
   draft:
     needs: try

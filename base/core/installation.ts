@@ -12,7 +12,7 @@ let build: { version: string; commit: string } | undefined;
 
 /** Returns the version and the commit as they were at the first call: an upgrade replaces the files of a running agent. */
 export function readBuild(): { version: string; commit: string } {
-  // scripts/runtime-files finds the files of a package by these calls
+  // scripts/package.d/runtime-files finds the files of a package by these calls
   build ??= {
     version: (JSON.parse(readFileSync(installedPath('package.json'), 'utf8')) as { version: string }).version,
     commit: readFileSync(installedPath('dist/commit'), 'utf8').trim(),
@@ -20,7 +20,7 @@ export function readBuild(): { version: string; commit: string } {
   return build;
 }
 
-/** Returns the versions of the programs and libraries that scripts/assemble has added, by name. A clone has none. */
+/** Returns the versions of the programs and libraries that scripts/package.d/assemble has added, by name. A clone has none. */
 export function readBundled(): Record<string, string> {
   const file = installedPath('bundled.json');
   return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Record<string, string>) : {};

@@ -5,7 +5,7 @@ import type { ServerResponse } from 'node:http';
 import { installedPath } from '../../base/core/installation.ts';
 import { send } from './responses.ts';
 
-/** scripts/runtime-files finds the files by these calls. */
+/** scripts/package.d/runtime-files finds the files by these calls. */
 const INDEX = { path: installedPath('dist/page/index.html'), type: 'text/html' };
 const FILES = new Map([
   ['', INDEX],

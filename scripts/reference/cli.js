@@ -1,5 +1,5 @@
 // docs/reference/cli.md, from the --help texts of all commands.
-import { pages, sentence } from '../help-pages.js';
+import { pages, sentence } from './help-pages.js';
 import { plain } from './markdown.js';
 
 const SETTINGS_NOTE = 'Its other options are the [settings](settings.md).';

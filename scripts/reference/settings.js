@@ -1,7 +1,7 @@
 // docs/reference/settings.md, from the tables that agent/config/settings.ts lists.
 /* oxlint-disable no-restricted-imports -- reads the compiled files, which no index exports */
 import { settingFlag, SETTINGS, TOPICS } from '../../dist/agent/config/settings.js';
-import { sentence } from '../help-pages.js';
+import { sentence } from './help-pages.js';
 import { plain, table } from './markdown.js';
 
 const KEYS = new Set(Object.keys(SETTINGS).map(settingFlag));

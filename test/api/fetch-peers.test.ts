@@ -20,7 +20,7 @@ let root: string;
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), 'weir-peers-'));
   for (const folder of ['test', 'scripts/peers']) mkdirSync(join(root, folder), { recursive: true });
-  for (const name of ['fetch', 'say.sh']) cpSync(join(SCRIPTS, name), join(root, 'scripts', name));
+  for (const name of ['fetch', 'lib/say.sh']) cpSync(join(SCRIPTS, name), join(root, 'scripts', name));
   writeFileSync(join(root, 'scripts/peers/words.sh'), RECIPE);
 });
 afterEach(() => rmSync(root, { recursive: true }));

@@ -13,12 +13,12 @@ const WITH_APT = { skip: !existsSync('/etc/debian_version') && 'the test uses ap
 /** A copy of the system without a network, whose apt knows only the packages that `offer NAME [FIELD]` makes. */
 const SYSTEM = `
   mount -t tmpfs tmpfs "$PWD" && cd "$PWD"
-  mkdir -p upper work repository scripts
+  mkdir -p upper work repository scripts/build.d
   mount -t overlay overlay -o lowerdir=/usr,upperdir=upper,workdir=work /usr
   for name in busybox haproxy; do cp "$(PATH=$OWN_PATH command -v $name)" . && mv $name /usr/local/bin; done
-  cp "$0"/scripts/{setup,say.sh,packages.sh} scripts
-  for name in fetch fetch-node; do printf '#!/bin/sh\\necho %s has run >&2; exit 1' $name >scripts/$name; done
-  chmod +x scripts/*
+  cp -r "$0"/scripts/{setup,lib} scripts
+  for name in fetch build.d/fetch-node; do printf '#!/bin/sh\\necho %s has run >&2; exit 1' $name >scripts/$name; done
+  chmod -R +x scripts
   for folder in /etc/apt /var/{lib/apt,lib/dpkg,cache,log} /run; do mount -t tmpfs tmpfs $folder; done
   mkdir -p /var/lib/dpkg/{info,updates} /var/{cache,log}/apt /etc/apt/{apt.conf,preferences}.d
   touch /var/lib/dpkg/status repository/Packages

@@ -16,7 +16,7 @@ interface Pins {
 
 const CHECKOUT = fileURLToPath(new URL('../../..', import.meta.url));
 const COPIED =
-  'scripts/sources scripts/say.sh scripts/assemble packaging/sources.md features/cni/relay.c LICENSE';
+  'scripts/sources scripts/lib/say.sh scripts/package.d/assemble packaging/sources.md features/cni/relay.c LICENSE';
 const CHECKSUM = createHash('sha256').update('the source').digest('hex');
 const root = mkdtempSync(join(tmpdir(), 'weir-sources-'));
 const output = join(root, 'sources.tar');

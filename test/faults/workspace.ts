@@ -179,7 +179,7 @@ export class Workspace {
       if (sites.length > 0) writeFileSync(join(this.#copy, compiledPath(path)), code);
     }
     appendFileSync(join(this.#copy, 'dist/base/kernel/ebpf/object.js'), mapOpener(this.#files, probe));
-    await execute(join(this.#copy, 'scripts/bundle'));
+    await execute(join(this.#copy, 'scripts/build.d/bundle'));
   }
 
   async #compileFor(purpose: 'nothing' | 'recording' | Fault): Promise<void> {
@@ -199,7 +199,7 @@ export class Workspace {
     }
     const header = join(this.#folder, 'probe.h');
     writeFileSync(header, purpose === 'recording' ? RECORDING_C_PROBE : faultyCProbe(purpose.slot));
-    await execute(join(this.#copy, 'scripts/compile-bpf'), ['-w', '-include', header]);
+    await execute(join(this.#copy, 'scripts/build.d/compile-bpf'), ['-w', '-include', header]);
     if (purpose === 'recording') {
       const partial = `${kept}.${basename(this.#folder)}`;
       copyObjects(objects, partial);

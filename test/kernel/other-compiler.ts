@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { BpfObject } from '../../base/kernel/index.ts';
 
-const COMPILE = fileURLToPath(new URL('../../../scripts/compile-bpf', import.meta.url));
+const COMPILE = fileURLToPath(new URL('../../../scripts/build.d/compile-bpf', import.meta.url));
 
 /** Fails unless the kernel loads each program of each object. The path of the compiler ends with its major version. */
 export function assertBuildLoads(clang: string): void {

@@ -63,7 +63,7 @@ async function expectMembers(program: string): Promise<void> {
 const { test } = lab(
   async () => {
     bundled = join(
-      await run([join(CHECKOUT, 'scripts/fetch-programs')], { timeoutMs: 1_800_000 }),
+      await run([join(CHECKOUT, 'scripts/package.d/fetch-programs')], { timeoutMs: 1_800_000 }),
       'usr/bin/etcd',
     );
     const options = { addresses: SEGMENTS[4], isWithoutDocker: true, isWithoutEtcd: true };

@@ -49,7 +49,7 @@ test('a missing compiler is named in one line', async () => {
   const path = join(folder, 'path');
   mkdirSync(path);
   for (const program of ['dirname', 'ld']) symlinkSync(`/usr/bin/${program}`, join(path, program));
-  const { code, stderr } = await attempt([join(clone, 'scripts/prepare')], {
+  const { code, stderr } = await attempt([join(clone, 'scripts/build.d/prepare')], {
     env: { PATH: path, npm_command: 'pack' },
   });
   assert.equal(code, 1);

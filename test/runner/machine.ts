@@ -40,7 +40,7 @@ const FOR_LAB = ['dockerd', 'busybox', 'curl', 'haproxy'];
 const KERNEL_MODULE = JSON.stringify(new URL('../../base/kernel/index.js', import.meta.url).href);
 const PROBE = `import(${KERNEL_MODULE}).then(({ openCgroupRoot, probeHost }) =>
   process.exit(openCgroupRoot() && probeHost().every(({ present, required }) => present || !required) ? 0 : 1))`;
-const SAY = new URL('../../../scripts/say.sh', import.meta.url);
+const SAY = new URL('../../../scripts/lib/say.sh', import.meta.url);
 
 const succeeds = (program: string, ...args: string[]): boolean => spawnSync(program, args).status === 0;
 

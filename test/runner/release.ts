@@ -47,7 +47,7 @@ const STEPS: Record<string, (context: Context) => Promise<unknown>> = {
   package: MODES.package,
   systems: runInCleanSystems,
   kernels: MODES.kernels,
-  arm64: (context) => runScriptOnce(context, 'scripts/test-arm64'),
+  arm64: (context) => runScriptOnce(context, 'scripts/emulator/test-arm64'),
   workflow: async (context) => {
     const folder = await requirePeer(context, 'actionlint');
     if (folder !== undefined) await context.runner.step('workflows', [`${folder}/bin/actionlint`]);

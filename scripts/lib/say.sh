@@ -2,13 +2,13 @@
 # Functions for the other scripts, which source this file.
 
 # shellcheck disable=SC2034 # read by the scripts that source this file
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 umask 022 # weir's proxies run as other users, and read what the scripts build
 # The links to the programs that scripts/setup has unpacked instead of installing them.
 tools=${WEIR_CACHE:-/var/cache/weir}/bin
 [[ $tools == /* ]] || tools=$PWD/$tools
 [[ :$PATH: == *":$tools:"* ]] || PATH=$tools:$PATH:/usr/sbin:/sbin
-# The commands node and npm that scripts/fetch-node installs.
+# The commands node and npm that scripts/build.d/fetch-node installs.
 pinned_node=$root/packaging/node/node_modules/.bin
 
 # say TEXT: prints a progress message.
@@ -121,10 +121,10 @@ read_release() {
 # pack ARGUMENT…: writes a tar archive to standard output that is the same for the same files.
 pack() { tar --create --format=gnu --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" "$@"; }
 
-# copy_tree DIR: puts the tree of scripts/assemble for `architecture` into the new folder DIR. scripts/release builds it once
+# copy_tree DIR: puts the tree of scripts/package.d/assemble for `architecture` into the new folder DIR. scripts/release builds it once
 # for all forms, and names it in WEIR_TREE.
 copy_tree() {
-  if [[ -n ${WEIR_TREE:-} ]]; then cp -a "$WEIR_TREE" "$1"; else "$root/scripts/assemble" --arch "$architecture" "$1" >&2; fi
+  if [[ -n ${WEIR_TREE:-} ]]; then cp -a "$WEIR_TREE" "$1"; else "$root/scripts/package.d/assemble" --arch "$architecture" "$1" >&2; fi
 }
 
 # read_cache: sets `cache` to the folder for downloads: WEIR_CACHE, by default /var/cache/weir or ~/.cache/weir.

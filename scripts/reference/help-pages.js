@@ -6,9 +6,9 @@ import os from 'node:os';
 // The agent's help contains this machine's host name as a default. Replace it.
 os.hostname = () => 'host name';
 syncBuiltinESMExports();
-const { createContext } = await import('../dist/base/command/context.js');
-const { createProgram, run } = await import('../dist/cli/program.js');
-const { loadConfig } = await import('../dist/agent/config/config.js');
+const { createContext } = await import('../../dist/base/command/context.js');
+const { createProgram, run } = await import('../../dist/cli/program.js');
+const { loadConfig } = await import('../../dist/agent/config/config.js');
 
 async function helpOf(words) {
   if (words[0] === 'agent') return loadConfig(['--help']).help;
