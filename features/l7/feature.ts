@@ -133,9 +133,10 @@ export const requestsSubsystem = defineSubsystem({
 export const loopbackProxySubsystem = defineSubsystem({
   name: 'proxy for localhost',
   needs: [proxyCheckSubsystem, requestsSubsystem],
-  open: ({ config, proxyCheck: { engine } }) => {
+  open: ({ config, proxyCheck: { engine }, requests }) => {
     const folder = join(config.runDir, PROXY_FOLDER, engine.name);
     const loopbackProxy = engine.name === 'haproxy' ? new LoopbackProxy(folder) : undefined;
+    requests.onRequest.add((record) => void (record.endsStreams && loopbackProxy?.endStreams(record)));
     return { loopbackProxy, close: async () => loopbackProxy?.close() };
   },
 });

@@ -11,7 +11,7 @@ import { addressBytes } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import { LOOPBACK, relayedListener } from './haproxy/loopback-config.ts';
 import { mapName } from './haproxy/maps.ts';
-import { SLOTS, type SocketAddress } from './engine.ts';
+import { type RequestRecord, SLOTS, type SocketAddress } from './engine.ts';
 import { workFolder } from './process.ts';
 import type { SlotDatapath } from './slot-map.ts';
 
@@ -52,7 +52,7 @@ export function loopbackSlot(
 export class LoopbackProxy {
   readonly #folder: string;
   /** The open connections, by their client and port. The proxy reaches a server only for one of these. */
-  readonly #connections = new Map<string, LoopbackConnection>();
+  readonly #connections = new Map<string, LoopbackConnection & { socket: Socket }>();
   /** The agent's listener, and a descriptor of `#folder`, whose own path may be too long for a socket. */
   #listener: { server: Server; folder: number } | undefined;
 
@@ -67,10 +67,18 @@ export class LoopbackProxy {
     const path = join(workFolder(this.#listen()), `${relayedListener(mapName('http', slot))}.sock`);
     const socket = connect({ path, allowHalfOpen: true });
     const key = `${client.address} ${client.port} ${port}`;
-    this.#connections.set(key, connection);
-    socket.on('close', () => this.#connections.get(key) === connection && this.#connections.delete(key));
+    this.#connections.set(key, { ...connection, socket });
+    socket.on('close', () => this.#connections.get(key)?.socket === socket && this.#connections.delete(key));
     socket.write(proxyHeader(connection));
     return socket;
+  }
+
+  /** Ends a client's other connections to a port, after a denial that leaves it waiting (haproxy/mcp-streams.ts). */
+  endStreams({ client, server }: RequestRecord): void {
+    if (server.address !== '127.0.0.1' && server.address !== '::1') return;
+    for (const { client: other, port, socket } of this.#connections.values())
+      if (other.address === client.address && other.port !== client.port && port === server.port)
+        socket.destroy(new Error('the session has ended')); // The relay passes only errors on.
   }
 
   close(): void {

@@ -84,6 +84,7 @@ export async function serveTls(
       serverName: (socket as TLSSocket & { servername: unknown }).servername,
     });
     if (url === '/held') return void request.resume().on('end', () => response.end('ok'));
+    if (url === '/sse') return void response.write('event: endpoint\n\n');
     if (url !== '/stream') return void response.writeHead(200, { 'content-length': 2 }).end('ok');
     response.setHeader('content-type', 'text/event-stream');
     response.write('first\n');

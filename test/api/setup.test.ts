@@ -92,5 +92,8 @@ test("setup uses the user's npm from nvm, and otherwise gets the system's", WITH
   const nvm = `bin=.nvm/versions/node/v18.0.0/bin; mkdir -p $bin; ln -s /bin/false $bin/node; ln -s /bin/false $bin/npm
     sed "/^nobody:/s|:[^:]*\\(:[^:]*\\)$|:$PWD\\1|" /etc/passwd >passwd; mount --bind passwd /etc/passwd`;
   assert.match(setUp('offer npm', '--no-docker').output, /(unpacking|installing) npm/);
-  assert.match(setUp(`offer npm; ${nvm}`, '--no-docker').output, /downloading Node.js.*\nfetch-node has run/);
+  assert.match(
+    setUp(`offer npm; ${nvm}`, '--no-docker').output,
+    /downloading Node.js.*\n.*fetch-node has run/,
+  );
 });

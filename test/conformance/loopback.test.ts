@@ -57,6 +57,22 @@ describe('ports of localhost', { skip: ENGINE === 'envoy' && 'only HAProxy takes
     assert.deepEqual([await open({ slot: SLOT, address: CLIENT }).status('GET /'), seen], [0, []]);
   });
 
+  test("a denied call of Python's SDK ends its client's other connections to the port", async () => {
+    const egress = httpSide(parseRequest('/mcp tool search').http ?? []);
+    await rig.engine.apply([{ number: SLOT, kind: 'http', egress }]);
+    const talks = [];
+    for (const address of [CLIENT, CLIENT6, CLIENT]) {
+      talks.push(open({ slot: SLOT, address }));
+      await call(talks.at(-1)!, 'search');
+    }
+    const [stream, other, caller] = talks;
+    await call(caller!, 'drop', 'User-Agent: python-httpx/1');
+    loopbackProxy.endStreams(await rig.record(({ endsStreams }) => endsStreams === true));
+    await stream!.read();
+    assert.equal((await call(other!, 'search')).status, 200);
+    seen.length = 0;
+  });
+
   test('only an allowed tool reaches the server, and records name the container and the port', async () => {
     const egress = httpSide(parseRequest('/mcp tool search').http ?? []);
     await rig.engine.apply([{ number: SLOT, kind: 'http', egress }]);

@@ -147,13 +147,18 @@ describe('refusals', { skip: ENGINE === 'envoy' && 'Envoy refuses rules on opera
     const session = await clients.session(SITE, 'api.test');
     const stream = session.request({ ':method': 'POST', ':path': '/mcp', accept: MCP });
     assert.match(await text(stream.end(call('drop'))), /"id":7,"error"/);
+    const events = (await clients.talk(SITE, 'api.test')).send(requestText('GET /sse', 'Host: api.test'));
+    await events.read(/endpoint/);
+    const python = post('/messages', '*/*', call('drop'), 'Host: api.test', 'User-Agent: python-httpx/1');
+    assert.equal((await talk.send(python).response()).status, 403);
+    await events.read();
     const { pid = 0 } = rig.engine.helper ?? {};
     await rig.engine.close();
     process.kill(pid, 'SIGKILL');
     assert.equal((await talk.send(request).response()).status, 403);
     assert.deepEqual(
       seen.map(({ url }) => url),
-      ['/next'],
+      ['/next', '/sse'],
     );
   });
 });

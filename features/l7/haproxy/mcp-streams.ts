@@ -4,12 +4,15 @@
  * for an answer. It fails the call only when the stream ends.
  *
  * The proxy cannot end one request from another. So it marks the denial in its log, and the agent then ends the
- * client's running GET requests to that server.
+ * client's running GET requests to that server. For a server on the host's loopback device, ../loopback.ts does that.
  */
 import type { RequestRecord } from '../engine.ts';
 import { BODY } from './body-config.ts';
 import { token, TOKEN } from './changes.ts';
 import { ask } from './control.ts';
+
+/** How HAProxy describes a GET, whose number is 1, with a response that has begun. */
+const ANSWERED_GET = ' meth=1 status=200 ';
 
 /** Returns the rules that mark such a call. They go after those that choose a refusal (refusal-config.ts). */
 export function streamRules(isDenied: string): string[] {
@@ -27,18 +30,18 @@ export class McpStreams {
 
   /** Ends the streams for a marked record. Never rejects: a call that keeps waiting has still been denied. */
   async end(socket: string, { client, server }: RequestRecord): Promise<void> {
-    const target = ` addr=${server.address}:${server.port}\n`;
-    const key = client.address + target;
+    const [from, to] = [` addr=${client.address}:`, ` addr=${server.address}:${server.port}\n`];
+    const key = from + to;
     if (this.#busy.has(key)) return;
     this.#busy.add(key);
     try {
-      for (const [, id, address] of (await ask(socket, 'show sess')).matchAll(
-        /^(0x\w+): .*? src=(\S+):\d+ /gm,
+      for (const [, id, source = ''] of (await ask(socket, 'show sess')).matchAll(
+        /^(0x\w+): \S+ src=(\S+):\d+ /gm,
       )) {
-        if (address !== client.address) continue;
-        // HAProxy's number for GET is 1.
+        // Inside intercepted TLS, only the connection to the server shows the client's address.
+        if (source !== client.address && source !== 'unix') continue;
         const details = await ask(socket, `show sess ${id}`);
-        if (/^ *frontend=.*\n/m.exec(details)?.[0].endsWith(target) && / meth=1 status=200 /.test(details))
+        if ([from, to, ANSWERED_GET].every((text) => details.includes(text)))
           await ask(socket, `shutdown session ${id}`);
       }
     } catch {
