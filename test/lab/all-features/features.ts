@@ -182,6 +182,30 @@ export const FEATURES: readonly Feature[] = [
     },
   },
   {
+    name: 'requests to localhost',
+    allows: {
+      'a sandbox reaches one path of a port of the host, and is told of the other': async (site) => {
+        const server = `localhost:${METRICS.split(':')[1]}`;
+        const curl = [
+          'curl',
+          '-4sS',
+          '-o',
+          '/dev/null',
+          '-w',
+          '%{http_code} ',
+          `${server}/metrics`,
+          `${server}/${DENIED}`,
+        ];
+        const { stdout } = await runSandbox(
+          site.hosts[1],
+          ['--allow', `${server} GET /metrics`],
+          ['--rm', IMAGE, ...curl],
+        );
+        assert.match(stdout, /^200 Access denied[^]*403/);
+      },
+    },
+  },
+  {
     name: 'weir allow',
     allows: {
       'a path passes until its allow is removed': async (site, mark) => {
