@@ -136,7 +136,9 @@ export const loopbackProxySubsystem = defineSubsystem({
   open: ({ config, proxyCheck: { engine }, requests }) => {
     const folder = join(config.runDir, PROXY_FOLDER, engine.name);
     const loopbackProxy = engine.name === 'haproxy' ? new LoopbackProxy(folder) : undefined;
-    requests.onRequest.add((record) => void (record.endsStreams && loopbackProxy?.endStreams(record)));
+    requests.onRequest.add((record) => {
+      if (record.endsStreams) loopbackProxy?.endStreams(record);
+    });
     return { loopbackProxy, close: async () => loopbackProxy?.close() };
   },
 });

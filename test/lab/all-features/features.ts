@@ -2,14 +2,12 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { edgesOf } from '../api.ts';
-import { IMAGE } from '../containers.ts';
 import { capture } from '../encrypted-lab.ts';
 import type { LabHost } from '../host.ts';
 import { BUNDLE, setSecret } from '../https-lab.ts';
 import { MOCK_BROKER } from '../kafka-mock.ts';
 import { writePreset } from '../preset-lab.ts';
 import { until } from '../run.ts';
-import { runSandbox } from '../sandbox-lab.ts';
 import { ALLOWED_SECONDS, getsForbidden, kcatIn, passes, sharesPorts } from './attempts.ts';
 import { BLOCKING } from './blocking.ts';
 import { BRIDGES } from './bridges.ts';
@@ -18,12 +16,9 @@ import { fails, failsByName, isCounted, kafkaFails } from './denies.ts';
 import { INTERCEPTION } from './interception.ts';
 import { MESH } from './mesh.ts';
 import { PROTECTION } from './protection.ts';
+import { SANDBOXES } from './sandboxes.ts';
 import type { Feature } from './site.ts';
-import { PATIENT_RESOLVER } from './workload.ts';
-import { BLOCKED, FLOATING, HOSTS, KEY, METRICS, OTHER, WORLD } from './site.ts';
-
-/** The mark of each deny starts with it. */
-export const DENIED = 'DENIED';
+import { BLOCKED, DENIED, FLOATING, HOSTS, KEY, METRICS, OTHER, WORLD } from './site.ts';
 
 /** Returns a rule that lets `client` reach a port of `server`, with these rules on requests. */
 function ingress(server: string, client: string, port: number, rules?: object): object {
@@ -162,61 +157,7 @@ export const FEATURES: readonly Feature[] = [
     },
   },
   ...INTERCEPTION,
-  {
-    name: 'weir run',
-    allows: {
-      'a sandbox sends the key, and reports a denial': async (site, mark) => {
-        const urls = [`https://api.example/v1/${mark}`, `https://api.example/${DENIED}-${mark}`];
-        const options = ['--allow', 'api.example:443 GET /v1/.*', '--secret', 'key'];
-        const flags = ['--rm', '--env', PATIENT_RESOLVER];
-        const { stderr } = await runSandbox(site.hosts[1], options, [
-          ...flags,
-          IMAGE,
-          'curl',
-          '-4sS',
-          ...urls,
-        ]);
-        assert.match(stderr, /1 request, secret key\nweir: denied\n.*DENIED/);
-        assert.equal(site.https.seen.find(({ line }) => line.endsWith(mark))?.headers['x-key'], KEY);
-      },
-    },
-  },
-  {
-    name: 'requests to localhost',
-    allows: {
-      'a sandbox reaches one path of a port of the host, and is told of the other': async (site) => {
-        const server = `localhost:${METRICS.split(':')[1]}`;
-        const curl = [
-          'curl',
-          '-4sS',
-          '-o',
-          '/dev/null',
-          '-w',
-          '%{http_code} ',
-          `${server}/metrics`,
-          `${server}/${DENIED}`,
-        ];
-        const { stdout } = await runSandbox(
-          site.hosts[1],
-          ['--allow', `${server} GET /metrics`],
-          ['--rm', IMAGE, ...curl],
-        );
-        assert.match(stdout, /^200 Access denied[^]*403/);
-      },
-    },
-  },
-  {
-    name: 'weir allow',
-    allows: {
-      'a path passes until its allow is removed': async (site, mark) => {
-        const rule = 'api.example:443 GET /v2/.*';
-        await site.hosts[1].weir('allow', 'bot', rule);
-        await passes('bot', 'https://api.example/v2/')(site, mark);
-        await site.hosts[1].weir('allow', 'bot', '--remove', rule);
-        await getsForbidden('bot', `https://api.example/v2/${DENIED}-`)(site, mark);
-      },
-    },
-  },
+  ...SANDBOXES,
   {
     name: 'denied names and requests',
     containers: {

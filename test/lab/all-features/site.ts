@@ -39,6 +39,8 @@ export const BLOCKED = '192.168.80.66';
 /** The value of the secret `key`. */
 export const KEY = 'sk-never-in-the-container';
 export const FLOATING = '192.168.80.240';
+/** The mark of each deny starts with it. */
+export const DENIED = 'DENIED';
 export const METRICS = '127.0.0.1:9962';
 export const PAGE = '127.0.0.1:8480';
 export const NAMES = ['api.example', 'docs.example', 'other.example'];

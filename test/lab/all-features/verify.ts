@@ -3,8 +3,7 @@ import assert from 'node:assert/strict';
 import { statusOf } from '../api.ts';
 import type { LabHost } from '../host.ts';
 import { sleep } from '../run.ts';
-import { DENIED } from './features.ts';
-import type { Site } from './site.ts';
+import { DENIED, type Site } from './site.ts';
 
 const RECOVERY_MS = 240_000;
 /** This warning is about the past, and excuses nothing. */
