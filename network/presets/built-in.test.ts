@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { Presets, presetVersion } from '../../policy/index.ts';
 import { BUILT_IN_PRESETS } from './built-in.ts';
 import { readFolder } from './read-folder.ts';
+import { PRESET_VERSIONS } from './versions.test-support.ts';
 
 const presets = new Presets(readFolder(BUILT_IN_PRESETS).files).list();
 
@@ -27,10 +28,24 @@ test('presets of registries allow only GET, HEAD, and POST to named paths', () =
       assert.match(item, /^\S+:(80|443) (GET\|HEAD( \/\S+)?|POST \/\S+( query)?)$/, name);
 });
 
-test('CHANGELOG.md mentions the present version of each built-in preset', () => {
-  const notes = readFileSync(`${BUILT_IN_PRESETS}/../../CHANGELOG.md`, 'utf8');
-  const missing = presets
-    .map((each) => `\`@${each.name}\` ${presetVersion(each)}`)
-    .filter((text) => !notes.replaceAll(/\s+/g, ' ').includes(text));
-  assert.deepEqual(missing, [], `say under "Presets" what has changed, with: ${missing.join(', ')}`);
+test('each built-in preset has the version that is recorded for it', () => {
+  assert.deepEqual(
+    Object.fromEntries(presets.map((each) => [each.name, presetVersion(each)])),
+    Object.fromEntries(Object.values(PRESET_VERSIONS).flatMap((versions) => Object.entries(versions))),
+  );
+});
+
+test('CHANGELOG.md names each built-in preset under the release that last changed it', () => {
+  const sections = readFileSync(`${BUILT_IN_PRESETS}/../../CHANGELOG.md`, 'utf8').split(/^## /m);
+  const section = (heading: string): string | undefined => sections.find((text) => text.startsWith(heading));
+  for (const [release, versions] of Object.entries(PRESET_VERSIONS)) {
+    const parts = (section(release) ?? section('Unreleased') ?? '').split(/^#+ /m);
+    const notes = parts.find((text) => text.startsWith('Presets\n')) ?? '';
+    const missing = Object.keys(versions).filter((name) => !notes.includes(`\`@${name}\``));
+    assert.deepEqual(
+      missing,
+      [],
+      `say under "Presets" of ${release} what has changed in ${missing.join(', ')}`,
+    );
+  }
 });
