@@ -6,6 +6,7 @@
 export { alignedDelay } from './aligned-delay.ts';
 export * from './address.ts';
 export type * as api from './api.gen.ts';
+export { backoffMs } from './backoff.ts';
 export * from './changes.ts';
 export * from './clock.ts';
 export * from './disposables.ts';

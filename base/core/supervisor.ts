@@ -3,6 +3,7 @@
  * retried. It does not end the process.
  */
 import { SharedTimers } from './aligned-delay.ts';
+import { backoffMs } from './backoff.ts';
 import { describeError } from './errors.ts';
 import type { Log } from './log.ts';
 
@@ -212,6 +213,6 @@ class SupervisedTask implements Task {
     const failures = (this.#failure?.failures ?? 0) + 1;
     this.#failure = { name, reason, failures, ...(isVital && { isVital }) };
     this.#log[failures === 1 ? 'warn' : 'debug'](`cannot ${name}, trying again`, { reason, failures });
-    return Math.min(FIRST_RETRY_MS * 2 ** Math.min(failures - 1, 20), maxRetryMs);
+    return backoffMs(failures, FIRST_RETRY_MS, maxRetryMs);
   }
 }

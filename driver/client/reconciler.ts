@@ -8,7 +8,7 @@
  * while an endpoint is "incomplete", which is any state but `ready`. It also passes container events on to other parts
  * of the agent.
  */
-import { describeError, type Log, type Supervisor, type Task } from '../../base/core/index.ts';
+import { backoffMs, describeError, type Log, type Supervisor, type Task } from '../../base/core/index.ts';
 import type { DockerClient, DockerEvent, DockerNetwork, DockerEndpoint } from './docker-client.ts';
 import { isOfDocker } from '../../network/endpoint/index.ts';
 import type { EndpointView, Endpoints, Network, Networks } from '../../network/endpoint/index.ts';
@@ -53,7 +53,8 @@ export class Reconciler {
   readonly #stopping = new AbortController();
   #comparing: Task | undefined;
   #watching: Task | undefined;
-  #pauseMs = MIN_PAUSE_MS;
+  /** The comparisons in a row that have left endpoints incomplete. */
+  #unsettled = 0;
 
   constructor(options: ReconcilerOptions) {
     this.#options = options;
@@ -82,7 +83,7 @@ export class Reconciler {
 
   /** Schedules a comparison with Docker. */
   schedule(): void {
-    this.#pauseMs = MIN_PAUSE_MS;
+    this.#unsettled = 0;
     this.#comparing?.wake();
   }
 
@@ -209,8 +210,8 @@ export class Reconciler {
    */
   async #compareAll(): Promise<number> {
     const isSettled = await this.reconcile();
-    this.#pauseMs = isSettled ? MIN_PAUSE_MS : Math.min(this.#pauseMs * 2, MAX_PAUSE_MS);
-    return isSettled ? IDLE_MS : this.#pauseMs;
+    this.#unsettled = isSettled ? 0 : this.#unsettled + 1;
+    return isSettled ? IDLE_MS : backoffMs(this.#unsettled, 2 * MIN_PAUSE_MS, MAX_PAUSE_MS);
   }
 
   /**

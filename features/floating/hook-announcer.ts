@@ -6,7 +6,7 @@
  *
  * This file schedules the calls: those for one address do not overlap, and failed ones are repeated.
  */
-import { type Clock, describeError, type Log } from '../../base/core/index.ts';
+import { backoffMs, type Clock, describeError, type Log } from '../../base/core/index.ts';
 import type { Announcer } from './announcer.ts';
 import type { HookAction } from './run-hook.ts';
 
@@ -112,9 +112,6 @@ export class HookAnnouncer implements Announcer {
     log[count === 1 ? 'warn' : 'debug']('the hook has failed, trying again', { reason });
     calls.failure = { reason, count };
     // The delay doubles with each failure. A request that came during the call stays due at once.
-    calls.dueAt = Math.min(
-      calls.dueAt,
-      clock.now() + Math.min(FIRST_RETRY_MS * 2 ** (count - 1), MAX_RETRY_MS),
-    );
+    calls.dueAt = Math.min(calls.dueAt, clock.now() + backoffMs(count, FIRST_RETRY_MS, MAX_RETRY_MS));
   }
 }

@@ -2,7 +2,7 @@
  * Sends the queue's notifications to the webhooks. Each webhook has its own pace, so one that is down or slow delays no
  * other. The file of webhooks is read whenever it is needed, so a change takes no restart.
  */
-import type { api, Clock, Log } from '../../base/core/index.ts';
+import { backoffMs, type api, type Clock, type Log } from '../../base/core/index.ts';
 import { type Batch, formatMessage, type Notification } from './message.ts';
 import { type Failure, post } from './post.ts';
 import type { Queue } from './queue.ts';
@@ -119,7 +119,7 @@ export class Deliveries {
     if (this.#closing.signal.aborted) return;
     const { reason, waitMs } = failure;
     const failures = this.#attempts.get(key)?.failures ?? 0;
-    const pauseMs = Math.max(Math.min(PAUSE_MS * 2 ** failures, MAX_RETRY_MS), Math.min(waitMs, MAX_WAIT_MS));
+    const pauseMs = Math.max(backoffMs(failures + 1, PAUSE_MS, MAX_RETRY_MS), Math.min(waitMs, MAX_WAIT_MS));
     this.#attempts.set(key, { nextAt: clock.now() + pauseMs, failures: failures + 1, reason });
     if (failures === 0) log.warn(`cannot notify ${name}, trying again`, { reason });
   }

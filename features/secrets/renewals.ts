@@ -3,7 +3,7 @@
  * command at once and then every 30 minutes, and stores its output as the secret's value. If a renewal fails, the
  * secret keeps its value, `weir status` warns, and the command is retried with a growing delay.
  */
-import { type api, describeError, type Log, monotonicClock } from '../../base/core/index.ts';
+import { backoffMs, type api, describeError, type Log, monotonicClock } from '../../base/core/index.ts';
 import { changedSecret } from './change.ts';
 import type { CommandRunner } from './command.ts';
 import { invalidSecret, type StoredSecret } from './secret.ts';
@@ -113,7 +113,7 @@ export class Renewals {
   #fail(secret: StoredSecret, reason: string): void {
     const count = (this.#failures.get(secret)?.count ?? 0) + 1;
     const everyMs = (secret.renewal?.everySeconds ?? 0) * 1000;
-    const delay = Math.min(FIRST_RETRY_MS * 2 ** (count - 1), MAX_RETRY_MS, everyMs);
+    const delay = backoffMs(count, FIRST_RETRY_MS, Math.min(MAX_RETRY_MS, everyMs));
     this.#failures.set(secret, { reason, count, retryAt: monotonicClock.now() + delay });
     if (count === 1) this.#log.warn('cannot renew a secret, trying again', { secret: secret.name, reason });
   }

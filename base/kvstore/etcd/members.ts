@@ -1,7 +1,7 @@
 /** Chooses the etcd server ("member") for each request, and measures how far away the members are. */
 import { BrokenCircuitError, type IDefaultPolicyContext, type IPolicy, noop } from 'cockatiel';
 import { isRecoverableError } from 'etcd3';
-import { distantTimeout, monotonicClock } from '../../core/index.ts';
+import { backoffMs, distantTimeout, monotonicClock } from '../../core/index.ts';
 import { isFromLearner } from './failure.ts';
 
 /** The shortest and the longest time for which a member that has failed gets no requests. */
@@ -12,10 +12,10 @@ const CONNECT_MS = 2_000;
 /** A member's round trip is the shortest of this many requests, because the others may have been large or have waited. */
 const SAMPLES = 5;
 
-/** The time until which a member gets no requests, and the length of that pause, which doubles with each failure. */
+/** The time until which a member gets no requests, and its failures in a row, each of which doubles the pause. */
 interface Pause {
   until: number;
-  ms: number;
+  failures: number;
 }
 
 /**
@@ -39,7 +39,7 @@ export class Members {
 
   /** The round trip to the slowest member that may get the next request. It is 0 until one has answered. */
   get roundTripMs(): number {
-    const usesNearest = this.#pauseOf(this.#nearest)?.ms === 0;
+    const usesNearest = this.#pauseOf(this.#nearest)?.failures === 0;
     const used = [...this.#durations].filter(([url]) =>
       usesNearest ? url === this.#nearest : this.#urls.includes(url),
     );
@@ -76,16 +76,16 @@ export class Members {
       throw new BrokenCircuitError(`${this.#nearest} is nearer than ${url}`);
     try {
       const result = await task({ signal: new AbortController().signal });
-      pause.ms = pause.until = 0;
+      pause.failures = pause.until = 0;
       this.#measure(url, result, monotonicClock.now() - now);
       return result;
     } catch (error) {
       if (isRecoverableError(error as Error) || isFromLearner(error)) {
         if (monotonicClock.now() - this.connection >= distantTimeout(CONNECT_MS, this.roundTripMs))
           this.connection = monotonicClock.now();
-        const longest = url === this.#nearest ? MIN_PAUSE_MS : MAX_PAUSE_MS;
-        pause.ms = Math.min(Math.max(2 * pause.ms, MIN_PAUSE_MS), longest);
-        pause.until = monotonicClock.now() + pause.ms;
+        // The nearest member always gets the shortest pause.
+        pause.failures = url === this.#nearest ? 1 : pause.failures + 1;
+        pause.until = monotonicClock.now() + backoffMs(pause.failures, MIN_PAUSE_MS, MAX_PAUSE_MS);
       }
       throw error;
     }
@@ -94,7 +94,7 @@ export class Members {
   /** Returns undefined unless the URL is that of a present member. */
   #pauseOf(url = ''): Pause | undefined {
     if (!this.#urls.includes(url)) return undefined;
-    if (!this.#pauses.has(url)) this.#pauses.set(url, { until: 0, ms: 0 });
+    if (!this.#pauses.has(url)) this.#pauses.set(url, { until: 0, failures: 0 });
     return this.#pauses.get(url);
   }
 

@@ -4,7 +4,7 @@
  * meanwhile, they could fail although etcd's servers are reachable again, and a write that was reported as failed could
  * still take effect later.
  */
-import { Changes } from '../../core/index.ts';
+import { backoffMs, Changes } from '../../core/index.ts';
 
 const PROBE_MS = 250;
 /**
@@ -41,7 +41,7 @@ export class Recovery {
   start(reason: unknown): void {
     const isRunning = this.#reason !== undefined;
     this.#reason = reason;
-    if (!isRunning) this.#scheduleProbe(FIRST_TIMEOUT_MS);
+    if (!isRunning) this.#scheduleProbe(1);
   }
 
   close(): void {
@@ -49,18 +49,18 @@ export class Recovery {
     clearTimeout(this.#timer);
   }
 
-  #scheduleProbe(timeoutMs: number): void {
+  #scheduleProbe(attempt: number): void {
     if (this.#isClosed) return;
-    this.#timer = setTimeout(() => void this.#sendProbe(timeoutMs), PROBE_MS * (0.5 + Math.random())).unref();
+    this.#timer = setTimeout(() => void this.#sendProbe(attempt), PROBE_MS * (0.5 + Math.random())).unref();
   }
 
-  async #sendProbe(timeoutMs: number): Promise<void> {
+  async #sendProbe(attempt: number): Promise<void> {
     try {
-      await this.#probe(timeoutMs);
+      await this.#probe(backoffMs(attempt, FIRST_TIMEOUT_MS, MAX_TIMEOUT_MS));
       this.#reason = undefined;
       this.#changes.notify();
     } catch {
-      this.#scheduleProbe(Math.min(2 * timeoutMs, MAX_TIMEOUT_MS));
+      this.#scheduleProbe(attempt + 1);
     }
   }
 }

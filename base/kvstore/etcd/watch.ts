@@ -4,7 +4,7 @@
  * lists all entries again, and reports them as one `resync` event.
  */
 import type { Namespace, Watcher } from 'etcd3';
-import { describeError } from '../../core/index.ts';
+import { backoffMs, describeError } from '../../core/index.ts';
 import type { Log } from '../../core/index.ts';
 import type { Entry, Watch, WatchEvent } from '../store.ts';
 import { decodeEntry } from './entry.ts';
@@ -41,7 +41,8 @@ export class EtcdWatch implements Watch {
   /** Attempts to continue since the last event. */
   #attempts = 0;
   #retry: NodeJS.Timeout | undefined;
-  #retryMs = FIRST_RETRY_MS;
+  /** Interruptions since the last event. */
+  #interruptions = 0;
   #isClosed = false;
 
   constructor(options: EtcdWatchOptions) {
@@ -124,7 +125,7 @@ export class EtcdWatch implements Watch {
     if (this.#isClosed) return;
     this.#revision = revision;
     this.#attempts = 0;
-    this.#retryMs = FIRST_RETRY_MS;
+    this.#interruptions = 0;
     try {
       this.#options.onEvent(event);
     } catch (error) {
@@ -141,8 +142,8 @@ export class EtcdWatch implements Watch {
       reason: describeError(reason),
     });
     clearTimeout(this.#retry);
-    this.#retry = setTimeout(() => void this.#run(), this.#retryMs * (0.5 + Math.random())).unref();
-    this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
+    const delayMs = backoffMs(++this.#interruptions, FIRST_RETRY_MS, MAX_RETRY_MS);
+    this.#retry = setTimeout(() => void this.#run(), delayMs * (0.5 + Math.random())).unref();
   }
 
   #stop(): void {

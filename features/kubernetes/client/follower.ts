@@ -5,7 +5,7 @@
  *
  * The API server answers 410 if a watch starts from a version that it no longer has, and 429 if it is overloaded.
  */
-import { describeError } from '../../../base/core/index.ts';
+import { backoffMs, describeError } from '../../../base/core/index.ts';
 import { type ApiClient, ApiError, hasStatus, retryDelay } from './api.ts';
 import type { Objects } from './collection.ts';
 
@@ -44,8 +44,8 @@ export class Follower<T> {
    */
   #mayHaveRestarted = false;
   #failures = 0;
-  /** The backoff. It doubles with each failure, and is reset when a watch delivers an event. */
-  #retryMs = FIRST_RETRY_MS;
+  /** The runs that have failed since a watch last delivered an event. */
+  #failedRuns = 0;
 
   constructor(objects: Objects<T>, api: Pick<ApiClient, 'request' | 'watch'>, seenAt?: number) {
     this.objects = objects;
@@ -67,11 +67,11 @@ export class Follower<T> {
       if (this.#needsList(error)) [this.#version, this.#failures] = [undefined, 0];
       this.#mayHaveRestarted ||= !hasStatus(error, 429);
       if (this.objects.kind.isOptional === true && hasStatus(error, 404)) return this.#noteMissing();
-      // An expired version (410) is routine, and counts as a problem only if it follows another failure, which has
-      // raised `#retryMs`.
-      if (!hasStatus(error, 410) || this.#retryMs > FIRST_RETRY_MS) this.problem = describeError(error);
-      this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
-      return retryDelay(error, this.#retryMs * (0.5 + Math.random() / 2));
+      // An expired version (410) is routine, and counts as a problem only if it follows another failure.
+      if (!hasStatus(error, 410) || this.#failedRuns > 0) this.problem = describeError(error);
+      // The jitter takes off up to half, so the shortest delay is `FIRST_RETRY_MS`.
+      const delayMs = backoffMs(++this.#failedRuns, 2 * FIRST_RETRY_MS, MAX_RETRY_MS);
+      return retryDelay(error, delayMs * (0.5 + Math.random() / 2));
     }
   }
 
@@ -135,7 +135,7 @@ export class Follower<T> {
       const failure = events.find(({ type }) => type === 'ERROR');
       if (failure !== undefined) this.#fail(failure.object);
       this.#noteCurrent();
-      if (events.length > 0) this.#retryMs = FIRST_RETRY_MS;
+      if (events.length > 0) this.#failedRuns = 0;
     }
   }
 

@@ -14,6 +14,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import {
+  backoffMs,
   Changes,
   type Clock,
   describeError,
@@ -101,7 +102,7 @@ export class ClusterNetworks {
    * The time of the next attempt for each network whose subnet was in use. A network whose definition has changed has
    * no entry.
    */
-  readonly #retries = new WeakMap<SharedNetwork, { at: number; delayMs: number }>();
+  readonly #retries = new WeakMap<SharedNetwork, { at: number; count: number }>();
   readonly #returning = new ReturningNetworks({ now: () => this.#now() });
   #conflicts: string[] = [];
   #subnetProblems: string[] = [];
@@ -477,9 +478,8 @@ export class ClusterNetworks {
 
   /** Delays the next attempt to create a network whose subnet is in use. Returns the reason for the user. */
   async #postpone(spec: SharedNetwork, reason: string): Promise<string> {
-    const last = this.#retries.get(spec);
-    const delayMs = last === undefined ? FIRST_RETRY_MS : Math.min(2 * last.delayMs, MAX_RETRY_MS);
-    this.#retries.set(spec, { at: this.#now() + delayMs, delayMs });
+    const count = (this.#retries.get(spec)?.count ?? 0) + 1;
+    this.#retries.set(spec, { at: this.#now() + backoffMs(count, FIRST_RETRY_MS, MAX_RETRY_MS), count });
     const [other] = await this.#options.docker.overlapping(specSubnets(spec)).catch(() => []);
     return other === undefined
       ? reason
