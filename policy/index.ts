@@ -45,15 +45,8 @@ export {
   splitItem,
   STACK_LABEL,
 } from './declared/peer-text.ts';
-export {
-  type CompiledPolicy,
-  compacted,
-  compile,
-  withCidrs,
-  withCluster,
-  withoutRules,
-  withRules,
-} from './resolve/compile.ts';
+export { compacted, compile, withCidrs, withCluster, withoutRules, withRules } from './resolve/compile.ts';
+export type { CompiledPolicy } from './resolve/compiled-policy.ts';
 export { claimMode } from './resolve/authentication.ts';
 export { clusterDnsSelectors } from './resolve/cluster-dns.ts';
 export { EndpointIndex } from './resolve/endpoint-index.ts';
@@ -174,7 +167,7 @@ export { complementToRe2 } from './requests/complement.ts';
 export { splitPortRule } from './requests/port-rule.ts';
 export { usedRequestKinds } from './requests/kinds.ts';
 export { filterContent, filterText } from './requests/filter-text.ts';
-export type { CompiledRule } from './resolve/compile.ts';
+export type { CompiledRule } from './resolve/compiled-policy.ts';
 export { differsBetween, RuleIndex, rulesNaming, rulesNamingAnswers } from './resolve/rule-index.ts';
 export {
   allowedProxyWarning,
@@ -197,11 +190,11 @@ export { coversPort, hasAllPorts, type HostPorts } from './host/open-ports.ts';
 export type { Denial } from './declared/denial-hint.ts';
 export type { Inside } from './requests/filter.ts';
 export type { TlsRequest } from './requests/request.ts';
-export type { CompiledItem } from './resolve/compile.ts';
+export type { CompiledItem } from './resolve/compiled-policy.ts';
 export type { Decision, Query } from './resolve/decide.ts';
 export { type PortSet, type Verdict } from './resolve/entry.ts';
 export { classifyPeer, openGroups } from './resolve/isolation.ts';
-export { NameSelectors } from './resolve/compile.ts';
+export { NameSelectors } from './resolve/name-selectors.ts';
 export { decideFilter } from './resolve/request-entry.ts';
 export { resolve } from './resolve/resolve.ts';
 export type { PortRule } from './rule.ts';

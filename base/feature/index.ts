@@ -5,6 +5,7 @@
  */
 export * from './settings.ts';
 export * from './subsystem.ts';
+export type { SubsystemDefinition } from './subsystem-definition.ts';
 export { storeSubsystem, auditLogSubsystem, afterPredecessor, STORE_FILE, baseFeature } from './store.ts';
 export { AuditLog } from './audit-log.ts';
 export { identifyCaller } from './audit-log.ts';

@@ -6,7 +6,7 @@
 import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
 import { parseAddress, parseCidr, UserError, WeirError } from '../core/index.ts';
-import type { SubsystemDefinition } from './subsystem.ts';
+import type { SubsystemDefinition } from './subsystem-definition.ts';
 
 /** Length of the IPv6 subnet of a network. */
 export const SUBNET_LENGTH6 = 64;

@@ -15,6 +15,7 @@ import type {
   Supervisor,
 } from '../core/index.ts';
 import type { HostConfig } from './settings.ts';
+import type { SubsystemDefinition } from './subsystem-definition.ts';
 
 export interface Environment<Config = HostConfig> {
   config: Config;
@@ -37,14 +38,6 @@ export interface CommonInputs extends Environment {
   };
   /** Runs the `comparisons` of all subsystems: their checks that the host's real state is still the intended one. */
   drift: Drift;
-}
-
-/** `Provided` is what the subsystem gives to those that need it. */
-export interface SubsystemDefinition<Provided = unknown> {
-  name: string;
-  needs: readonly SubsystemDefinition[];
-  precedes?: readonly SubsystemDefinition[];
-  open: (inputs: never) => (Subsystem & Provided) | Promise<Subsystem & Provided>;
 }
 
 /** The common inputs, and what the subsystems of a list provide. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog, Supervisor } from '../../base/core/index.ts';
 import { ConnectionSweeps, type ConnectionSweepsOptions } from './connection-sweeps.ts';
-import type { Endpoint } from './endpoint/table.ts';
+import type { Endpoint } from './endpoint/endpoint.ts';
 
 test('the connections of a removed address stay if a container on a bridge has it already', async ({
   mock,

@@ -37,7 +37,7 @@ import { loadLocked } from './lock.ts';
 import { BridgePorts } from './endpoint/bridge-ports.ts';
 import { EndpointDevices } from './endpoint/device.ts';
 import { EndpointTable, isOnWeirNetwork } from './endpoint/table.ts';
-import type { Attachment, EndpointSpec, Owner } from './endpoint/table.ts';
+import type { Attachment, EndpointSpec, Owner } from './endpoint/endpoint.ts';
 import { FloatingAddresses } from './floating/addresses.ts';
 import { Enforcement } from './policy/enforcement.ts';
 import { broadcastAddresses } from './network/broadcast-addresses.ts';

@@ -15,7 +15,7 @@ export { type Connection, Conntrack } from './conntrack.ts';
 export { Datapath } from './datapath.ts';
 export { Traffic, type TrafficCount } from './traffic.ts';
 export type { DatapathOptions } from './options.ts';
-export type { Attachment, Endpoint, EndpointSpec, Owner } from './endpoint/table.ts';
+export type { Attachment, Endpoint, EndpointSpec, Owner } from './endpoint/endpoint.ts';
 export { HOST_DEVICE, tearDownHost } from './uplink/host-device.ts';
 export { containerRoutes, isOwnRoute } from './uplink/own-routes.ts';
 export type { Subnet } from './uplink/host-device.ts';

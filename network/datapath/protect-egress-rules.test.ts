@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { Listeners, silentLog } from '../../base/core/index.ts';
 import type { Datapath } from './datapath.ts';
-import type { Endpoint, Owner } from './endpoint/table.ts';
+import type { Endpoint, Owner } from './endpoint/endpoint.ts';
 import type { ChecksumGuard } from './policy/checksum-guard.ts';
 import type { ContainerInterfaces } from './policy/container-interfaces.ts';
 import { committed, parsed } from './policy/enforcement.test-support.ts';

@@ -8,7 +8,7 @@
  * while containers and policy change. An endpoint is a container's interface on one network.
  */
 import type { Datapath } from './datapath.ts';
-import type { Endpoint } from './endpoint/table.ts';
+import type { Endpoint } from './endpoint/endpoint.ts';
 import type { ChecksumGuard } from './policy/checksum-guard.ts';
 import { changeEach, type ContainerInterfaces } from './policy/container-interfaces.ts';
 

@@ -9,7 +9,7 @@
 import { sharesTcpPort } from '../parse/ports.ts';
 import { isProtectRule } from '../protected-rules.ts';
 import { hasRequest } from '../requests/denials.ts';
-import type { CompiledPolicy } from '../resolve/compile.ts';
+import type { CompiledPolicy } from '../resolve/compiled-policy.ts';
 import { selectsName } from '../resolve/dns-name.ts';
 import type { Direction } from '../resolve/entry.ts';
 import type { Peer, PolicyContext } from '../resolve/isolation.ts';

@@ -7,7 +7,7 @@
  * identities. SSH stays open unless a rule names port 22, so that a rule does not lock the administrator out.
  */
 import { RESERVED } from '../../base/identity/index.ts';
-import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
+import type { CompiledPolicy, CompiledRule } from '../resolve/compiled-policy.ts';
 import {
   entryCovers,
   EntryTable,

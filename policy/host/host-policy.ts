@@ -10,7 +10,8 @@
  */
 import { parseCidr, TCP } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
-import { type CompiledItem, compileRule, type PeerSpec } from '../resolve/compile.ts';
+import { compileRule } from '../resolve/compile.ts';
+import type { CompiledItem, PeerSpec } from '../resolve/compiled-policy.ts';
 import { PEER_ANY, PEER_WORLD } from '../resolve/entry.ts';
 import type { CidrRange, Rule } from '../rule.ts';
 import { type Host, type NumberedRule, selectHostRules } from './host-rules.ts';

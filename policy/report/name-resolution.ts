@@ -4,7 +4,7 @@
  * the addresses of a name that its containers cannot look up. Each warning comes with a rule that would fix it.
  */
 import { UDP } from '../../base/core/index.ts';
-import type { CompiledItem, CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
+import type { CompiledItem, CompiledPolicy, CompiledRule } from '../resolve/compiled-policy.ts';
 import { exampleName, selectorName, selectsName } from '../resolve/dns-name.ts';
 import { PEER_ANY, PEER_WORLD, type PortSet, entryCovers } from '../resolve/entry.ts';
 import { type Peer, type PolicyContext, isOutside } from '../resolve/isolation.ts';

@@ -19,7 +19,7 @@ import { ruleHeaderMatches } from '../requests/http.ts';
 import { portRequestKind, usedRequestKinds } from '../requests/kinds.ts';
 import { type PortPart, splitPortRule } from '../requests/port-rule.ts';
 import { hasMismatch } from '../requests/server-name.ts';
-import type { CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
+import type { CompiledPolicy, CompiledRule } from '../resolve/compiled-policy.ts';
 import { exampleName, selectorName, selectsName } from '../resolve/dns-name.ts';
 import type { Direction } from '../resolve/entry.ts';
 import type { Peer } from '../resolve/isolation.ts';

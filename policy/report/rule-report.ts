@@ -15,7 +15,7 @@ import { namesSsh } from '../host/host-policy.ts';
 import { type Host, selectsHost } from '../host/host-rules.ts';
 import { hasAllPorts, toPortRanges } from '../host/open-ports.ts';
 import { clusterDnsSelectors } from '../resolve/cluster-dns.ts';
-import type { CompiledItem, CompiledPolicy, CompiledRule, PeerSpec } from '../resolve/compile.ts';
+import type { CompiledItem, CompiledPolicy, CompiledRule, PeerSpec } from '../resolve/compiled-policy.ts';
 import { PEER_ANY, PEER_WORLD } from '../resolve/entry.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
 import { namesCluster, selectorRequirements } from '../resolve/selector.ts';

@@ -13,7 +13,7 @@
  * has the claim 213. So these peers need no authentication on port 8080, but they do on all other ports.
  */
 import type { AuthenticationMode } from '../rule.ts';
-import type { CompiledItem, CompiledRule, PeerSpec } from './compile.ts';
+import type { CompiledItem, CompiledRule, PeerSpec } from './compiled-policy.ts';
 import {
   byPeer,
   type Direction,

@@ -6,7 +6,7 @@
  * could be any address or host that a rule denies.
  */
 import { RESERVED } from '../../base/identity/index.ts';
-import type { CompiledItem, CompiledRule } from './compile.ts';
+import type { CompiledItem, CompiledRule } from './compiled-policy.ts';
 import { type Direction, EntryTable, PEER_HIDDEN, PEER_OPEN, type PolicyEntry } from './entry.ts';
 
 /** `rules` are those of the container. `isRestricted` says that the direction has default deny or rules on requests. */

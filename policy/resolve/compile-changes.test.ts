@@ -1,15 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Rule } from '../rule.ts';
-import {
-  compacted,
-  compile,
-  type CompiledPolicy,
-  withCidrs,
-  withCluster,
-  withoutRules,
-  withRules,
-} from './compile.ts';
+import { compacted, compile, withCidrs, withCluster, withoutRules, withRules } from './compile.ts';
+import type { CompiledPolicy } from './compiled-policy.ts';
 import { RuleIndex } from './rule-index.ts';
 
 const rule = (description: string, more: Rule = {}): Rule => ({

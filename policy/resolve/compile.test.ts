@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { selectsName } from './dns-name.ts';
-import { NameSelectors } from './compile.ts';
+import { NameSelectors } from './name-selectors.ts';
 
 const SELECTORS = [
   ...['*', '**', '*.com', 'a*.com', '**.com', '*.example.com', 'api.*.com', 'a*i.example.*', '*.*.com'],

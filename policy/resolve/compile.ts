@@ -2,20 +2,18 @@
  * Compiles rules into the form from which resolve.ts computes the entries of the datapath's policy map. It does the
  * work that does not depend on which containers exist, once for each rule: it numbers the rules, prepares their
  * selectors, turns entities into identities and port ranges into prefixes, and collects all CIDRs and DNS names.
- *
- * The subject is the endpoint to which a rule applies; a peer is the other end of its connection. An item is one
- * element of a rule's `ingress` or `egress` list.
  */
 import { parseCidr } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import { clusterDnsSelectors, itemDnsPorts } from './cluster-dns.ts';
+import type { CompiledItem, CompiledPolicy, CompiledRule, PeerSpec } from './compiled-policy.ts';
 import { type Direction, PEER_ANY, PEER_DNS, PEER_WORLD, type PortSet, type Verdict } from './entry.ts';
 import { EVERY_PORT, itemPortSets, portSetsOfRule } from './item-ports.ts';
+import { NameSelectors } from './name-selectors.ts';
 import { nestedRanges } from './nested-ranges.ts';
 import { RuleIndex } from './rule-index.ts';
 import { selectorName } from './dns-name.ts';
 import type {
-  AuthenticationMode,
   CidrRange,
   EgressItem,
   Entity,
@@ -27,73 +25,6 @@ import type {
 import { secretNames } from '../secret-target.ts';
 import { hasRequestRules, splitPortRule, type PortPart } from '../requests/port-rule.ts';
 import { subjectSelector, Selector, type SelectorScope } from './selector.ts';
-import { selectsName } from './dns-name.ts';
-
-/** The peers that an item matches, independent of which endpoints exist. */
-export interface PeerSpec {
-  /** Reserved identities and peer classes. PEER_DNS stands for the DNS servers of the subject. */
-  ids: number[];
-  /** Matches every endpoint on a network of the subject. In a denial, this and `allEndpoints` include other clusters. */
-  allOnNetwork: boolean;
-  /** Matches every endpoint of this cluster, on every network. */
-  allEndpoints: boolean;
-  selectors: Selector[];
-  ranges: Required<CidrRange>[];
-  /** Selectors of DNS names, as text. */
-  names: string[];
-  /** Whether `names` match only public addresses. */
-  isOnlyPublic?: true;
-  /** The names of the host's sets of addresses (`fromSets`). Only the table of the host firewall has their addresses. */
-  sets?: string[];
-}
-
-/** An item of a rule: allows or denies these peers on these ports. */
-export interface CompiledItem {
-  verdict: Verdict;
-  peers: PeerSpec;
-  ports: PortSet[];
-  /** Set if the item has L7 rules. There is one element for each part of a port rule: its ports, and its L7 rules if any. */
-  portRules?: { ports: PortSet[]; requests?: PortPart }[];
-  /** Selectors of the names that may be resolved; undefined if all may. */
-  dns?: string[];
-  /** Set if the item allows DNS servers without listing names. Only the agent knows the addresses of these servers. */
-  isPlain?: true;
-  authentication?: AuthenticationMode;
-  /** The item as JSON, for traces. */
-  text: string;
-}
-
-export interface CompiledRule {
-  /** 1-based position in the rule list. */
-  number: number;
-  rule: Rule;
-  /** The selector for the endpoints to which the rule applies. */
-  subject: Selector;
-  items: Record<Direction, CompiledItem[]>;
-  /** Peers of the selected endpoints must match all of these, whichever rule allows them. */
-  requires: Record<Direction, Selector[]>;
-  /** The items with a mode of authentication. The mode applies to their peers and ports, whichever rule allows them. */
-  authenticated: Record<Direction, CompiledItem[]>;
-  /** Whether the rule turns on default deny. */
-  enforces: Record<Direction, boolean>;
-  /** The name of this cluster with which the selectors were compiled. */
-  cluster: string | undefined;
-  /** The rule selects no endpoint any more. It keeps its number until the next revision. */
-  isRetired?: true;
-}
-
-/** A rule list prepared for `resolve`. */
-export interface CompiledPolicy {
-  rules: CompiledRule[];
-  /** The name of this cluster in a mesh. */
-  cluster: string | undefined;
-  /** All CIDRs in the rules, canonical and without duplicates. Each needs an identity and an ipcache entry. */
-  cidrs: string[];
-  /** For each CIDR the CIDRs inside it, including itself. */
-  nested: ReadonlyMap<string, readonly string[]>;
-  /** All selectors of DNS names whose addresses the rules allow, that secrets are for, or that are not inspected. */
-  names: NameSelectors;
-}
 
 export function compile(rules: readonly Rule[], cluster?: string): CompiledPolicy {
   const compiled = rules.map((rule, at) => compileRule(rule, at + 1, cluster));
@@ -371,34 +302,4 @@ function usedCidrs(rules: CompiledRule[]): string[] {
     }
   }
   return [...cidrs];
-}
-
-/** A set of DNS name selectors, as `selectorName` writes them. It is indexed to find a name's selectors among thousands. */
-export class NameSelectors implements Iterable<string> {
-  /** The selectors, keyed by the labels after the last wildcard: "example.com" for "*.example.com". */
-  readonly #byEnd = new Map<string, Set<string>>();
-
-  constructor(selectors: Iterable<string>) {
-    for (const selector of selectors) {
-      const end = selector.replace(/^.*\*[^.]*\.?/, '');
-      this.#byEnd.set(end, (this.#byEnd.get(end) ?? new Set()).add(selector));
-    }
-  }
-
-  get isEmpty(): boolean {
-    return this.#byEnd.size === 0;
-  }
-
-  *[Symbol.iterator](): Iterator<string> {
-    for (const selectors of this.#byEnd.values()) yield* selectors;
-  }
-
-  /** Returns the selectors that select a DNS name, which is in lower case and has no dot at the end. */
-  selecting(name: string): string[] {
-    const labels = name.split('.');
-    const ends = ['', ...labels.map((_, at) => labels.slice(at).join('.'))];
-    return ends
-      .flatMap((end) => [...(this.#byEnd.get(end) ?? [])])
-      .filter((selector) => selectsName(selector, name));
-  }
 }

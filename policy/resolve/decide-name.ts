@@ -6,7 +6,7 @@
 import { isProtectRule } from '../protected-rules.ts';
 import { passesOtherProtocols } from '../requests/server-name.ts';
 import { listClaims, highest, satisfies } from './authentication.ts';
-import type { CompiledPolicy } from './compile.ts';
+import type { CompiledPolicy } from './compiled-policy.ts';
 import { allowsDns, decide, type Query } from './decide.ts';
 import { selectsName } from './dns-name.ts';
 import { DNS_PORT, entryCovers, PEER_ANY, PEER_DNS } from './entry.ts';

@@ -8,7 +8,8 @@
  */
 import type { Rewrite, Rule } from '../rule.ts';
 import { additionsStep } from './additions.ts';
-import { type CompiledRule, compileRule } from './compile.ts';
+import { compileRule } from './compile.ts';
+import type { CompiledRule } from './compiled-policy.ts';
 import { inspectionStep } from './inspection.ts';
 import type { PolicyMode } from './isolation.ts';
 import { metadataStep } from './metadata.ts';

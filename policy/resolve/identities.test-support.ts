@@ -1,7 +1,7 @@
 /** Translates peers of the model to peers of the code under test. */
 import { cidrContains, parseCidr } from '../../base/core/index.ts';
 import { CidrIdentities, RESERVED, canonicalLabels, networkLabel } from '../../base/identity/index.ts';
-import type { NameSelectors } from './compile.ts';
+import type { NameSelectors } from './name-selectors.ts';
 import { PUBLIC_NAMES } from './dns-name.ts';
 import type { Peer, PolicyContext } from './isolation.ts';
 import type { ModelContext, ModelPeer } from './model.test-support.ts';

@@ -3,7 +3,7 @@
  * certificates can then be created ahead of the first connection.
  */
 import { secretNames } from '../secret-target.ts';
-import type { CompiledPolicy, CompiledRule } from './compile.ts';
+import type { CompiledPolicy, CompiledRule } from './compiled-policy.ts';
 import type { Peer, PolicyContext } from './isolation.ts';
 import { SubjectPolicy } from './resolve.ts';
 

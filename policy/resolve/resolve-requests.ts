@@ -37,7 +37,7 @@ import { isHttp } from '../requests/port-rule.ts';
 import { withoutUnsafeNoSni } from '../requests/server-name.ts';
 import type { DeniedName } from '../rule.ts';
 import { SECRET_PORT, secretNames, secretTarget } from '../secret-target.ts';
-import type { CompiledItem, CompiledRule } from './compile.ts';
+import type { CompiledItem, CompiledRule } from './compiled-policy.ts';
 import { PUBLIC_NAMES } from './dns-name.ts';
 import { type Direction, entryCovers, PEER_ANY, PEER_WORLD, type PortSet } from './entry.ts';
 import { portSetsOfRule } from './item-ports.ts';

@@ -20,7 +20,7 @@ import { isMeshIdentity, RESERVED } from '../../base/identity/index.ts';
 import { isProtectRule } from '../protected-rules.ts';
 import { withAuthentication } from './authentication.ts';
 import { bridgeEntries } from './bridges.ts';
-import type { CompiledItem, CompiledPolicy, CompiledRule, PeerSpec } from './compile.ts';
+import type { CompiledItem, CompiledPolicy, CompiledRule, PeerSpec } from './compiled-policy.ts';
 import {
   type Direction,
   DNS_PORT,

@@ -3,7 +3,7 @@
  * indexed by a label that their selector needs: a rule for `app=web` is tested only for endpoints with that label. The
  * functions at the end find which subjects a change can affect, so that only their policy has to be computed again.
  */
-import type { CompiledItem, CompiledPolicy, CompiledRule } from './compile.ts';
+import type { CompiledItem, CompiledPolicy, CompiledRule } from './compiled-policy.ts';
 import type { Peer } from './isolation.ts';
 import { LabelIndex } from './label-index.ts';
 

@@ -5,21 +5,8 @@
 import { RESERVED } from '../../base/identity/index.ts';
 import { hasPolicy, isOtherMachine, type Peer } from '../resolve/isolation.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
-import type { TraceQuery } from './query.ts';
+import type { BridgePath, TraceQuery } from './query.ts';
 import type { TracePeers } from './trace-peers.ts';
-
-export interface BridgePath {
-  /** Whether the connection leaves the source through a bridge. */
-  egress: boolean;
-  /** Whether it reaches the destination through a bridge. */
-  ingress: boolean;
-  /** Whether Docker hides the client from the destination. */
-  isHidden?: boolean;
-  /** Whether it goes from a bridge straight to a weir network, which no rule can allow. */
-  isCut?: boolean;
-  /** What Docker may still deny. */
-  caveat?: string | undefined;
-}
 
 type Facts = Pick<TraceQuery, 'client' | 'side' | 'internalNetworks'>;
 

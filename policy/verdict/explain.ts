@@ -9,7 +9,7 @@ import { isDeclared } from '../declared/origin.ts';
 import { labelledCluster, RESERVED } from '../../base/identity/index.ts';
 import { type Denial, denialHint } from '../declared/denial-hint.ts';
 import type { Request } from '../requests/request.ts';
-import type { CompiledItem, CompiledPolicy, CompiledRule } from '../resolve/compile.ts';
+import type { CompiledItem, CompiledPolicy, CompiledRule } from '../resolve/compiled-policy.ts';
 import { entryCovers, PEER_ANY, PEER_DNS } from '../resolve/entry.ts';
 import { classifyPeer, hasPolicy, isOtherMachine, type PolicyContext } from '../resolve/isolation.ts';
 import { SubjectPolicy } from '../resolve/resolve.ts';

@@ -12,7 +12,6 @@ import type { Direction, Verdict } from '../resolve/entry.ts';
 import type { Peer } from '../resolve/isolation.ts';
 import type { Resolution } from '../resolve/resolve.ts';
 import type { SecretLookup } from '../secret-use.ts';
-import type { BridgePath } from './bridge-path.ts';
 
 export interface TracePort {
   /** Destination port, or ICMP type. */
@@ -188,4 +187,18 @@ export interface Probe {
   text: string;
   port: number;
   protocols: number[];
+}
+
+/** Which ends of a connection use one of Docker's own bridges (bridge-path.ts). */
+export interface BridgePath {
+  /** Whether the connection leaves the source through a bridge. */
+  egress: boolean;
+  /** Whether it reaches the destination through a bridge. */
+  ingress: boolean;
+  /** Whether Docker hides the client from the destination. */
+  isHidden?: boolean;
+  /** Whether it goes from a bridge straight to a weir network, which no rule can allow. */
+  isCut?: boolean;
+  /** What Docker may still deny. */
+  caveat?: string | undefined;
 }

@@ -23,7 +23,7 @@ import {
 } from '../../base/identity/index.ts';
 import { suggest } from '../nearest-name.ts';
 import { canonicalName } from '../parse/names.ts';
-import type { CompiledPolicy } from '../resolve/compile.ts';
+import type { CompiledPolicy } from '../resolve/compiled-policy.ts';
 import type { Peer, PolicyContext } from '../resolve/isolation.ts';
 import { LabelIndex } from '../resolve/label-index.ts';
 import { selectorsAt, siteRanges } from '../resolve/public-address.ts';

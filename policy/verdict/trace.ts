@@ -9,7 +9,7 @@
 import { ICMP, ICMP6, SCTP, TCP, UDP } from '../../base/core/index.ts';
 import { isMeshIdentity, RESERVED } from '../../base/identity/index.ts';
 import { defaultDenyOrigins } from '../declared/default-deny.ts';
-import type { CompiledPolicy } from '../resolve/compile.ts';
+import type { CompiledPolicy } from '../resolve/compiled-policy.ts';
 import { decide, type Decision } from '../resolve/decide.ts';
 import type { Direction } from '../resolve/entry.ts';
 import {

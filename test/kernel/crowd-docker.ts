@@ -17,7 +17,14 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import type { Member } from './crowd.ts';
+
+export interface Member {
+  endpointId: string;
+  containerId: string;
+  name: string;
+  labels: Record<string, string>;
+  address: string;
+}
 
 const DATABASE = 'network/files/local-kv.db';
 /** The size of Docker's record of an endpoint, which is in the same file. */

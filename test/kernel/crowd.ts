@@ -15,7 +15,7 @@ import { until } from '../../base/core/wait.test-support.ts';
 import { Netlink } from '../../base/kernel/index.ts';
 import { socketRequest } from '../support/socket-request.ts';
 import { createAgentFolder, removeAgentFolder } from './agent-folder.ts';
-import type { CrowdDocker } from './crowd-docker.ts';
+import type { CrowdDocker, Member } from './crowd-docker.ts';
 import { loadedBpffs } from './loaded-bpffs.ts';
 import { Sandbox } from './sandbox.ts';
 
@@ -26,14 +26,6 @@ const PREFIX_LENGTH = '20';
 
 function idOf(what: string): string {
   return createHash('sha256').update(what).digest('hex');
-}
-
-export interface Member {
-  endpointId: string;
-  containerId: string;
-  name: string;
-  labels: Record<string, string>;
-  address: string;
 }
 
 function memberOf(number: number, labels: Record<string, string>, address: string): Member {

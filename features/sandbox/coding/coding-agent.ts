@@ -4,7 +4,7 @@ import { parse } from 'yaml';
 import { usage } from '../../../base/command/index.ts';
 // past the index: loading it would delay each start
 import { installedPath } from '../../../base/core/installation.ts';
-import { AGENT_NAMES } from './command.ts';
+import { AGENT_NAMES } from './agent-names.ts';
 
 /** A secret that a sandbox gets if the host has it. */
 export interface Key {

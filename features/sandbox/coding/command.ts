@@ -2,10 +2,9 @@
 import { type Command, Option } from 'commander';
 import { collect, type Context, type OutputOptions, withOutput } from '../../../base/command/index.ts';
 import { withRunOptions } from '../cli/run-command.ts';
+import { AGENT_NAMES } from './agent-names.ts';
 import type { StartOptions } from './start.ts';
 
-/** The files in agents/. */
-export const AGENT_NAMES = ['claude', 'codex', 'gemini', 'copilot', 'opencode', 'shell'];
 const NAME = 'name of the sandbox (default: that of this clone)';
 
 function addStart(group: Command, context: Context): void {

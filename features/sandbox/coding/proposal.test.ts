@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
 import { installedPath } from '../../../base/core/index.ts';
 import { readCodingAgent } from './coding-agent.ts';
-import { AGENT_NAMES } from './command.ts';
+import { AGENT_NAMES } from './agent-names.ts';
 import { describeImage } from './image.ts';
 import { instructionsFor } from './instructions.ts';
 import { parseRemote } from './project.ts';

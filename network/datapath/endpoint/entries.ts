@@ -8,7 +8,7 @@ import { deviceOffset, EndpointFlag, endpointOffset } from '../../../bpf/index.t
 import type { Endpoint as MapEndpoint, Maps } from '../../../bpf/index.ts';
 import { ContainerNumbers } from './container-numbers.ts';
 import { ownerFlags } from './owner-flags.ts';
-import type { Endpoint, Owner } from './table.ts';
+import type { Endpoint, Owner } from './endpoint.ts';
 
 export type EndpointMaps = Pick<Maps, 'endpoint' | 'device' | 'bridged' | 'port'>;
 

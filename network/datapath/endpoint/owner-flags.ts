@@ -4,7 +4,7 @@
  * all addresses outside weir's networks and hosts.
  */
 import { EndpointFlag } from '../../../bpf/index.ts';
-import type { Owner } from './table.ts';
+import type { Owner } from './endpoint.ts';
 
 /**
  * Returns the flags of an endpoint's map entry that depend on its container, the `owner`:

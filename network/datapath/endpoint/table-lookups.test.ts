@@ -3,7 +3,8 @@ import test from 'node:test';
 import { silentLog } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { fakeMaps } from '../fake-maps.test-support.ts';
-import { type EndpointSpec, EndpointTable, type EndpointTableOptions, type Owner } from './table.ts';
+import { EndpointTable, type EndpointTableOptions } from './table.ts';
+import type { EndpointSpec, Owner } from './endpoint.ts';
 
 function spec(key: string): EndpointSpec {
   return { key, network: {}, ipv4: `10.210.0.${key.charCodeAt(0) - 90}`, mac: '02:42:0a:d2:00:07' };

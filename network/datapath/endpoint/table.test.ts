@@ -4,7 +4,7 @@ import { silentLog } from '../../../base/core/index.ts';
 import type { Link } from '../../../base/kernel/index.ts';
 import { FakeDevices } from './fake-devices.test-support.ts';
 import { EndpointTable } from './table.ts';
-import type { EndpointSpec, Owner } from './table.ts';
+import type { EndpointSpec, Owner } from './endpoint.ts';
 import { fakeMaps } from '../fake-maps.test-support.ts';
 import type { FakeMaps } from '../fake-maps.test-support.ts';
 

@@ -13,7 +13,7 @@ import {
   Netlink,
   setChecksumOffload,
 } from '../../../base/kernel/index.ts';
-import type { Endpoint } from '../endpoint/table.ts';
+import type { Endpoint } from '../endpoint/endpoint.ts';
 
 /** Docker first moves an interface and then renames it. Each of the two steps can make one attempt fail. */
 const ATTEMPTS = 3;

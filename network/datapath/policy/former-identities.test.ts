@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Owner } from '../endpoint/table.ts';
+import type { Owner } from '../endpoint/endpoint.ts';
 import { fakeMaps } from '../fake-maps.test-support.ts';
 import { ownerIdentities, writeFormer } from './former-identities.ts';
 

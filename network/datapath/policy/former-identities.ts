@@ -8,7 +8,7 @@
  * container of a network endpoint.
  */
 import type { Maps } from '../../../bpf/index.ts';
-import type { Owner } from '../endpoint/table.ts';
+import type { Owner } from '../endpoint/endpoint.ts';
 
 /**
  * Writes or deletes the entry for the owner's identity. Call it before an endpoint gets the owner, so that no entry

@@ -1,0 +1,32 @@
+/** Finds the selectors of DNS names, such as `*.example.com`, that select a name. */
+import { selectsName } from './dns-name.ts';
+
+/** A set of DNS name selectors, as `selectorName` writes them. It is indexed to find a name's selectors among thousands. */
+export class NameSelectors implements Iterable<string> {
+  /** The selectors, keyed by the labels after the last wildcard: "example.com" for "*.example.com". */
+  readonly #byEnd = new Map<string, Set<string>>();
+
+  constructor(selectors: Iterable<string>) {
+    for (const selector of selectors) {
+      const end = selector.replace(/^.*\*[^.]*\.?/, '');
+      this.#byEnd.set(end, (this.#byEnd.get(end) ?? new Set()).add(selector));
+    }
+  }
+
+  get isEmpty(): boolean {
+    return this.#byEnd.size === 0;
+  }
+
+  *[Symbol.iterator](): Iterator<string> {
+    for (const selectors of this.#byEnd.values()) yield* selectors;
+  }
+
+  /** Returns the selectors that select a DNS name, which is in lower case and has no dot at the end. */
+  selecting(name: string): string[] {
+    const labels = name.split('.');
+    const ends = ['', ...labels.map((_, at) => labels.slice(at).join('.'))];
+    return ends
+      .flatMap((end) => [...(this.#byEnd.get(end) ?? [])])
+      .filter((selector) => selectsName(selector, name));
+  }
+}
