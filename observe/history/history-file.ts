@@ -2,27 +2,14 @@
  * Reads and writes the files in which weir keeps its history of traffic across restarts. A file has a line of JSON
  * (`content`), which includes the version of its format, and may have binary data after it (`rest`). It is compressed
  * with gzip, whose checksum shows damage.
- *
- * A query for weeks reads many files, so reading must be fast. gzip's checksum covers the unpacked bytes, and computing
- * it takes half as long as unpacking them. So this file puts a second checksum, of the far fewer packed bytes, into the
- * gzip header. If that one matches, gzip's own check is skipped. If it is missing or wrong, gzip's check decides.
  */
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { constants, crc32, gunzip, gzip, inflateRaw } from 'node:zlib';
+import { constants, gunzip, gzip } from 'node:zlib';
 import { writeDurably } from '../../base/core/index.ts';
 
 export const SUFFIX = '.gz';
 const VERSION = 1;
-/** A gzip header (RFC 1952) with one extra field, `wc`, whose four bytes are for the CRC-32 of all that follows. */
-const HEADER = Buffer.concat([
-  Buffer.of(0x1f, 0x8b, 8, 4, 0, 0, 0, 0, 0, 3), // gzip, deflate, has extra fields, no time, Unix
-  Buffer.of(8, 0), // the size of the extra fields
-  Buffer.from('wc'),
-  Buffer.of(4, 0, 0, 0, 0, 0), // the size of this field, and the place for the checksum
-]);
-/** The size of the header that zlib writes. */
-const PLAIN_HEADER_BYTES = 10;
 /** The most memory that is allocated in advance for the size in a gzip trailer, which may be damaged. */
 const MAX_EXPECTED = 100_000_000;
 /** Buffers of this size have their own memory. Small ones share a pool. */
@@ -34,7 +21,7 @@ export class LaterFormat extends Error {}
 /** Replaces a file and returns its size. If it rejects, the old file is unchanged. */
 export async function writeHistoryFile(path: string, content: object, ...rest: Buffer[]): Promise<number> {
   const line = Buffer.from(`${JSON.stringify({ version: VERSION, ...content })}\n`);
-  const bytes = await pack(Buffer.concat([line, ...rest]));
+  const bytes = await promisify(gzip)(Buffer.concat([line, ...rest]), { level: 3 });
   await writeDurably(path, bytes);
   return bytes.length;
 }
@@ -51,18 +38,6 @@ export async function readHistoryFile(path: string): Promise<{ content: unknown;
   throw new LaterFormat(`it has version ${content.version} of the format, which a later release writes`);
 }
 
-async function pack(bytes: Buffer): Promise<Buffer> {
-  const body = (await promisify(gzip)(bytes, { level: 3 })).subarray(PLAIN_HEADER_BYTES);
-  return Buffer.concat([headerFor(body), body]);
-}
-
-/** Returns the gzip header for the compressed data and the trailer that follow it. */
-function headerFor(body: Buffer): Buffer {
-  const header = Buffer.from(HEADER);
-  header.writeUInt32LE(crc32(body), header.length - 4);
-  return header;
-}
-
 /**
  * Unpacks a file, in one chunk if its trailer has the right size. That chunk needs no copy, and the thread that fills
  * it never waits for the event loop.
@@ -70,10 +45,7 @@ function headerFor(body: Buffer): Buffer {
 async function unpack(packed: Buffer): Promise<Buffer> {
   // The last four bytes of a gzip file are its uncompressed size.
   const expected = Math.min(packed.length < 4 ? 0 : packed.readUInt32LE(packed.length - 4), MAX_EXPECTED);
-  const options = { chunkSize: expected + constants.Z_DEFAULT_CHUNK };
-  const body = packed.subarray(HEADER.length);
-  const isIntact = headerFor(body).equals(packed.subarray(0, HEADER.length));
-  const bytes = await (isIntact ? promisify(inflateRaw)(body, options) : promisify(gunzip)(packed, options));
+  const bytes = await promisify(gunzip)(packed, { chunkSize: expected + constants.Z_DEFAULT_CHUNK });
   free(packed.buffer);
   return bytes;
 }

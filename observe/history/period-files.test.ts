@@ -10,8 +10,8 @@ import { PeriodFiles } from './period-files.ts';
 import { readRows, writeRows } from './period-rows.ts';
 
 const DAY = 86_400_000;
-/** The size of a file's gzip header, which ends with the checksum of the packed bytes. */
-const HEADER_BYTES = 20;
+/** The size of a file's gzip header, which no checksum covers. */
+const HEADER_BYTES = 10;
 const sending = (sent: number, key = 'a\tb'): Row => [
   key,
   Object.assign(noTotals(), { [Column.sent]: sent }),
@@ -127,18 +127,16 @@ test('gzip reads a file, and a file is damaged if it is cut anywhere or any byte
   }
 });
 
-test('one matching checksum is enough, that of the packed bytes or that of the unpacked ones', async (t) => {
+test('a file of an earlier release, with a second checksum in its header, is read and checked by gzip', async (t) => {
   const path = join(setUp(t).folder, 'file');
-  await writeHistoryFile(path, {}, Buffer.from('abc'));
-  const [onlyPacked, onlyUnpacked] = [readFileSync(path), readFileSync(path)];
-  assert.equal(onlyPacked.readUInt32LE(HEADER_BYTES - 4), crc32(onlyPacked.subarray(HEADER_BYTES)));
-  onlyPacked.writeUInt32LE(0, onlyPacked.length - 8);
-  onlyPacked.writeUInt32LE(crc32(onlyPacked.subarray(HEADER_BYTES)), HEADER_BYTES - 4);
-  onlyUnpacked.writeUInt32LE(0, HEADER_BYTES - 4);
-  for (const bytes of [onlyPacked, onlyUnpacked]) {
-    writeFileSync(path, bytes);
-    assert.equal(String((await readHistoryFile(path)).rest), 'abc');
-  }
+  const body = gzipSync('{"version":1}\nabc').subarray(HEADER_BYTES);
+  const file = Buffer.concat([Buffer.from('1f8b080400000000000308007763040000000000', 'hex'), body]);
+  file.writeUInt32LE(crc32(body), 16);
+  writeFileSync(path, file);
+  assert.equal(String((await readHistoryFile(path)).rest), 'abc');
+  file.writeUInt32LE(0, file.length - 8);
+  writeFileSync(path, file);
+  await assert.rejects(readHistoryFile(path), isDamage);
 });
 
 test('a file omits the last columns only if they are zero in all rows', async (t) => {
