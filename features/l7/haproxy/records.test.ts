@@ -3,7 +3,8 @@ import { test } from 'node:test';
 import type { RequestRecord } from '../engine.ts';
 import { NOT_HTTP } from '../record-text.ts';
 import { refusal, REFUSALS, token } from './changes.ts';
-import { recordParser, SENT_NOTHING } from './records.ts';
+import { SENT_NOTHING } from './records.ts';
+import { recordParser } from './record-cache.ts';
 
 function line(now: number, result: string, [latency, status]: number[], target: string): string {
   const ends = ['10.0.0.1', 4000, '10.0.0.2', 80];

@@ -1,6 +1,7 @@
 /**
  * Turns HAProxy's log into the "records" that `weir observe` shows: one for each HTTP request or TLS connection, with
- * its verdict and the rule that gave it. `logFormat` tells HAProxy what to write, and `recordParser` reads it back.
+ * its verdict and the rule that gave it. `logFormat` tells HAProxy what to write, and `parseRecord` reads it back.
+ * record-cache.ts spares most calls of it.
  *
  * A line has these fields, separated by tabs:
  * - the kind, `http` or `tls`, and the time;
@@ -15,7 +16,6 @@
  *
  * The "checker" is a process that lists the operations in a request's body, such as a GraphQL mutation, for HAProxy.
  */
-import { cachedForBatch } from '../../../observe/index.ts';
 import type { Direction, HttpRequest } from '../../../policy/index.ts';
 import { parseBodyText } from '../checker/body-text.ts';
 import type { RequestRecord } from '../engine.ts';
@@ -43,13 +43,6 @@ type Decision = Pick<RequestRecord, 'verdict' | 'direction' | 'rule'>;
 export type DirectionOf = (slot: number, serverName?: string) => Direction;
 
 const VERDICTS = { a: 'allowed', u: 'audited', d: 'denied' } as const;
-/**
- * Splits the log line of an HTTP request that got a response. The groups are: 1 the time, 2 the fields before the
- * client's port, 3 that port, 4 the fields before the latency, 5 the latency, 6 the fields from the status on, and 7
- * the target. It matches only if the target is the last field.
- */
-const ANSWERED_LINE =
-  /^http\t(\d+)\t((?:[^\t]*\t){4})(\d+)((?:\t[^\t]*){2}\t)\+?(\d+)\t([1-9](?:[^\t]*\t){5})([^\t]*)$/;
 const AUTHORITY = /^[a-z][a-z\d+.-]*:\/\/[^/?]*/i;
 
 /**
@@ -72,37 +65,8 @@ export function loggedAt(line: string): number {
   return Number(line.split('\t', 2)[1]) || 0;
 }
 
-/**
- * Returns a parser for log lines. The parser returns undefined if a line describes no request, or was written before
- * the time `since`. Most requests of a client differ only in their times, port and target. So for allowed requests, the
- * other fields are parsed only once for each batch of lines.
- */
-export function recordParser(
-  directionOf: DirectionOf,
-): (line: string, since: number) => RequestRecord | undefined {
-  const parseOnce = cachedForBatch((line: string) => parseRecord(line, directionOf));
-  let last = { parts: [] as string[], key: '' };
-  // This parses the line with its time, port, latency and target replaced by constants, so that the result can be
-  // cached.
-  const similarTo = (parts: string[]): RequestRecord | undefined => {
-    // Reuse the previous key if possible, because a new string would have to be hashed for the lookup in the cache.
-    if (parts[2] !== last.parts[2] || parts[4] !== last.parts[4] || parts[6] !== last.parts[6])
-      last = { parts, key: `http\t0\t${parts[2]}0${parts[4]}0\t${parts[6]}/` };
-    return parseOnce(last.key);
-  };
-  return (line, since) => {
-    const parts = ANSWERED_LINE.exec(line);
-    const similar = parts && similarTo(parts);
-    if (parts === null || similar?.verdict !== 'allowed' || similar.request.kind !== 'http')
-      return loggedAt(line) < since ? undefined : parseRecord(line, directionOf);
-    const [now, latencyMs] = [Number(parts[1]), Number(parts[5])];
-    const client = { address: similar.client.address, port: Number(parts[3]) };
-    const request = { ...similar.request, path: pathWithoutValues(parsePath(parts[7]!)) };
-    return now < since ? undefined : { ...similar, time: now - latencyMs, latencyMs, client, request };
-  };
-}
-
-function parseRecord(line: string, directionOf: DirectionOf): RequestRecord | undefined {
+/** Returns the record of a log line, or undefined if the line describes no request. */
+export function parseRecord(line: string, directionOf: DirectionOf): RequestRecord | undefined {
   const fields = line.split('\t');
   const [kind, now, slotAndName = '', results = '', cause = ''] = fields;
   const [elapsed, rest] = [fields[9], fields.slice(10)];
@@ -220,7 +184,8 @@ function parseHttpRequest([
   };
 }
 
-function parsePath(target: string): string {
+/** Returns the path and query of a request's target, which may be a whole URL. */
+export function parsePath(target: string): string {
   return unescape(target.startsWith('/') ? target : target.replace(AUTHORITY, ''));
 }
 
