@@ -3,7 +3,8 @@ import { test } from 'node:test';
 import type { InterceptedGroup, InterceptedName, Slot } from '../engine.ts';
 import { PEM } from './example.test-support.ts';
 import { authorityFile, keyPairFile } from './pem.ts';
-import { Memo, type InterceptionPlan, InterceptionPlanner } from './interception-plan.ts';
+import { type InterceptionPlan, InterceptionPlanner } from './interception-plan.ts';
+import { Memo } from './plan-cache.ts';
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE[^]*?END CERTIFICATE-----\n/.exec(PEM)![0];
 /** The same key with another chain. */

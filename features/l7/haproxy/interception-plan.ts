@@ -2,8 +2,8 @@
  * Works out what HAProxy needs to intercept TLS, that is, to decrypt a container's HTTPS so that it can check the
  * requests or add a secret. The input says which server names to intercept, at which addresses, and with which rules
  * and certificates. The output, the "plan", has the lines of HAProxy's maps (lookup tables) and its lists of
- * certificates. Other files load the plan. It is computed again for each DNS answer with a new name, so its parts are
- * cached.
+ * certificates. Other files load the plan. It is computed from nothing each time; plan-cache.ts only remembers the
+ * results of the slow functions.
  *
  * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
  *   rules (features/l7/engine.ts).
@@ -26,12 +26,10 @@ import {
   type InterceptedName,
   type Slot,
 } from '../engine.ts';
-import { linesOfSides, type SlotLines } from './maps.ts';
-import { authorityFile, keyPairFile, pemDigest, type PemFile } from './pem.ts';
+import { pemDigest, type PemFile } from './pem.ts';
 import {
   DENIED,
   drainingLines,
-  nameLines,
   NAMES_MAP,
   NO_SITE,
   ORIGINS_MAP,
@@ -43,6 +41,8 @@ import {
   SECRETS_MAP,
   passthroughLines,
 } from './interception-maps.ts';
+import { PlanCache } from './plan-cache.ts';
+import type { SiteRules } from './site-rules.ts';
 import { listName, type OriginFiles, type TlsNeeds } from './tls-setup.ts';
 
 const SERVER_NAME = /^[a-z\d_-]+(\.[a-z\d_-]+)*$/;
@@ -59,36 +59,14 @@ export interface InterceptionPlan extends TlsNeeds {
   problems: string[];
 }
 
-/** The map lines for a site's HTTP rules, and the name of the map that gets them. */
-interface Rules {
-  map: string;
-  lines: SlotLines;
-}
-
 /** The patterns, and the names with their addresses, that earlier sites of the same slot have taken. The first site wins. */
 interface Earlier {
   patterns: string[];
   names: Map<string, string[]>;
 }
 
-interface Memos {
-  names: Memo<string[]>;
-  refusals: Memo<string[]>;
-  rules: Memo<Rules>;
-  keyPairs: Memo<Map<string, PemFile | undefined>>;
-  authorities: Memo<PemFile | undefined>;
-  origins: Memo<OriginFiles>;
-}
-
 export class InterceptionPlanner {
-  readonly #memos: Memos = {
-    names: new Memo(),
-    refusals: new Memo(),
-    rules: new Memo(),
-    keyPairs: new Memo(),
-    authorities: new Memo(),
-    origins: new Memo(),
-  };
+  readonly #cache = new PlanCache();
 
   /**
    * Returns the maps and certificates for these slots. `roots` is the PEM of the CAs that verify servers by default.
@@ -100,19 +78,19 @@ export class InterceptionPlanner {
     roots: string,
     expected: ReadonlyMap<string, string> = new Map(),
   ): InterceptionPlan {
-    for (const memo of Object.values(this.#memos) as Memo<unknown>[]) memo.nextRound();
-    const round = new Round(this.#memos, roots);
-    for (const slot of slots.toSorted((a, b) => a.number - b.number)) round.add(slot);
-    round.addExpected(expected);
-    return round.finish();
+    this.#cache.nextRound();
+    const builder = new PlanBuilder(this.#cache, roots);
+    for (const slot of slots.toSorted((a, b) => a.number - b.number)) builder.add(slot);
+    builder.addExpected(expected);
+    return builder.finish();
   }
 }
 
-/** Collects the lines and files of one call of `plan`. The memos carry results over to the next call. */
-class Round {
-  readonly #memos: Memos;
+/** Collects the lines and files of one call of `plan`. */
+class PlanBuilder {
+  readonly #cache: PlanCache;
   readonly #roots: PemFile | undefined;
-  readonly #rules = new Set<Rules>();
+  readonly #rules = new Set<SiteRules>();
   readonly #lines = { names: [] as string[], patterns: [] as string[], origins: [] as string[] };
   readonly #lists: InterceptionPlan['lists'] = [];
   readonly #slotLists: InterceptionPlan['slotLists'] = new Map();
@@ -120,9 +98,9 @@ class Round {
   readonly #origins = new Map<string, OriginFiles>();
   readonly #problems = new Set<string>();
 
-  constructor(memos: Memos, roots: string) {
-    this.#memos = memos;
-    this.#roots = this.#authority(roots);
+  constructor(cache: PlanCache, roots: string) {
+    this.#cache = cache;
+    this.#roots = this.#cache.authorityFile(roots);
   }
 
   add(slot: Slot): void {
@@ -142,10 +120,7 @@ class Round {
     this.#addDraining(number, draining);
     for (const line of passthroughTo ? passthroughLines(number, passthroughTo) : [])
       this.#lines.names.push(line);
-    const refusals = this.#memos.refusals.get([number, ...intercepted].join(' '), () =>
-      intercepted.map((pattern) => patternLine(number, pattern, REFUSED)),
-    );
-    this.#lines.patterns = this.#lines.patterns.concat(refusals);
+    this.#lines.patterns = this.#lines.patterns.concat(this.#cache.refusalLines(number, intercepted));
   }
 
   /**
@@ -155,7 +130,7 @@ class Round {
   addExpected(certificates: ReadonlyMap<string, string>): void {
     const files = new Map<string, PemFile>();
     for (const [name, pem] of certificates) {
-      const file = SERVER_NAME.test(name) ? this.#keyPair(pem, name) : undefined;
+      const file = SERVER_NAME.test(name) ? this.#cache.keyPairFile(pem, name) : undefined;
       if (file !== undefined) files.set(name, file);
     }
     if (files.size > 0) this.#lists[0] = new Map([...files, ...(this.#lists[0] ?? [])]);
@@ -180,7 +155,7 @@ class Round {
       slotLists: this.#slotLists,
       certificates: [...this.#certificates.values()],
       origins: [...this.#origins.values()],
-      spareOrigins: this.#roots === undefined ? [] : [this.#originFiles(this.#roots)],
+      spareOrigins: this.#roots === undefined ? [] : [originFiles(this.#roots)],
       problems: [...this.#problems, ...rules.flatMap(({ lines }) => lines.problems)],
     };
   }
@@ -196,8 +171,7 @@ class Round {
       return this.#refuse(first.name, 'a secret needs TLS to the server');
     const origin = site.origin === undefined ? PLAIN : this.#origin(site.origin, first.name);
     if (origin === undefined) return undefined;
-    const json = JSON.stringify([site.egress, site.ingress, site.headers]);
-    const rules = this.#memos.rules.get(json, () => groupRules(site, pemDigest(json)));
+    const rules = this.#cache.siteRules(site);
     this.#rules.add(rules);
     return `${rules.map}/${rules.lines.id}/${origin}`;
   }
@@ -220,10 +194,9 @@ class Round {
       return;
     }
     const taken = names.get(name) ?? [];
-    const free = taken.length === 0 ? addresses : addresses.filter((address) => !taken.includes(address));
+    const free = addresses.filter((address) => !taken.includes(address));
     names.set(name, taken.concat(free));
-    const key = [slot, name, value, ...free].join(' ');
-    this.#lines.names.push(...this.#memos.names.get(key, () => nameLines(slot, name, free, value)));
+    this.#lines.names.push(...this.#cache.nameLines(slot, name, free, value));
   }
 
   /** Adds the lines for the names that `weir.egress-deny` denies as a whole. */
@@ -247,9 +220,12 @@ class Round {
    * own listener.
    */
   #addCertificate(slot: number, { name, addresses, certificate }: InterceptedName): string | undefined {
-    const file = this.#keyPair(certificate, addresses === undefined ? '' : name);
+    const file = this.#cache.keyPairFile(certificate, addresses === undefined ? '' : name);
     if (file === undefined) return this.#refuse(name, 'its certificate or key is not valid, or too weak');
-    if (addresses === undefined) return this.#certificates.set(file.name, file) && file.name;
+    if (addresses === undefined) {
+      this.#certificates.set(file.name, file);
+      return file.name;
+    }
     if (isTerminatingSlot(slot))
       this.#slotLists.set(slot, (this.#slotLists.get(slot) ?? new Map<string, PemFile>()).set(name, file));
     const found = this.#lists.findIndex((list) => (list.get(name) ?? file).name === file.name);
@@ -263,35 +239,16 @@ class Round {
    * undefined and adds a problem, which names `neededBy`.
    */
   #origin(origin: Origin, neededBy: string): string | undefined {
-    const authority = origin.authority === undefined ? this.#roots : this.#authority(origin.authority);
+    const authority =
+      origin.authority === undefined ? this.#roots : this.#cache.authorityFile(origin.authority);
     if (authority === undefined)
       return this.#refuse(neededBy, 'there is no authority to verify the server with');
-    const client = origin.client === undefined ? undefined : this.#keyPair(origin.client, '');
+    const client = origin.client === undefined ? undefined : this.#cache.keyPairFile(origin.client, '');
     if (client === undefined && origin.client !== undefined)
       return this.#refuse(neededBy, 'its client certificate or key is not valid, or too weak');
-    const files = this.#originFiles(authority, client);
+    const files = originFiles(authority, client);
     this.#origins.set(files.name, files);
     return files.name;
-  }
-
-  #originFiles(authority: PemFile, client?: PemFile): OriginFiles {
-    const names = authority.name + (client?.name ?? '');
-    return this.#memos.origins.get(names, () => ({
-      name: pemDigest(names),
-      authority,
-      ...(client !== undefined && { client }),
-    }));
-  }
-
-  /** Returns the file of a certificate and key. `use` is its server name or empty, so that each name has its own file. */
-  #keyPair(pem: string, use: string): PemFile | undefined {
-    const uses = this.#memos.keyPairs.get(pem, () => new Map());
-    if (!uses.has(use)) uses.set(use, keyPairFile(pem, use));
-    return uses.get(use);
-  }
-
-  #authority(pem: string): PemFile | undefined {
-    return this.#memos.authorities.get(pem, () => authorityFile(pem));
   }
 
   #refuse(name: string, reason: string): undefined {
@@ -299,26 +256,7 @@ class Round {
   }
 }
 
-/** Returns the lines of a site's rules, and the map that gets them. The ID spreads the sites over the maps. */
-function groupRules(site: InterceptedGroup, id: string): Rules {
-  const map = RULE_MAPS[Number.parseInt(id.slice(0, 4), 16) % RULE_MAPS.length] ?? '';
-  return { map, lines: linesOfSides(id, site) };
-}
-
-/** A cache that keeps a result for as long as each round uses it. */
-export class Memo<Value> {
-  readonly #entries = new Map<string, { value: Value; round: number }>();
-  #round = 0;
-
-  get(key: string, make: () => Value): Value {
-    const entry = this.#entries.get(key) ?? { value: make(), round: -1 };
-    if (entry.round < 0) this.#entries.set(key, entry);
-    entry.round = this.#round;
-    return entry.value;
-  }
-
-  nextRound(): void {
-    for (const [key, { round }] of this.#entries) if (round < this.#round) this.#entries.delete(key);
-    this.#round++;
-  }
+function originFiles(authority: PemFile, client?: PemFile): OriginFiles {
+  const name = pemDigest(authority.name + (client?.name ?? ''));
+  return { name, authority, ...(client !== undefined && { client }) };
 }
