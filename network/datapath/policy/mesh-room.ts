@@ -52,6 +52,17 @@ export function requireMeshRoom(name: string, table: PeerTable, added: readonly 
   );
 }
 
+/** Like `displacedBy`, for the `next` entries of a map. They replace its present ones, unless they `areAdded`. */
+export function displacedIn(
+  table: PeerTable,
+  next: readonly Entry[],
+  meshIdentities: Iterable<{ id: number }>,
+  areAdded: boolean,
+): number[] {
+  if (next.length + (areAdded ? table.size : 0) <= table.capacity) return [];
+  return displacedBy([...(areAdded ? table.entries() : []), ...next], table.capacity, meshIdentities);
+}
+
 /**
  * Returns the identities of other clusters that must be evicted so that `entries` fit into `capacity`. It chooses the
  * identities with the most entries first, and among equals the newest. Returns none if evicting all would not be

@@ -2,7 +2,7 @@
  * Detects whether the entries in the kernel's policy map are outdated because a network has changed.
  *
  * weir computes these entries from the rules, and from properties of the containers' networks (`Facts`). After a small
- * change, subjects.ts saves time by computing only the entries that the change concerns. That is correct only if the
+ * change, it computes only the entries that the change concerns (affected-subjects.ts). That is correct only if the
  * networks are still the same. So each computation reads the networks through a `snapshot`, which records what was
  * read, and `areCurrent` later compares that record with the networks as they are then.
  */

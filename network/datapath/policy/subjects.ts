@@ -7,38 +7,28 @@
  * on this host is a "subject", and has entries for its "peers": the identities that can be at the other end of a
  * connection, also of other hosts, address ranges and DNS names. To "resolve" a subject means to compute its entries.
  *
- * There can be thousands of identities, so this file avoids resolving all subjects where it can. For example, when a
- * container with new labels starts, `addPeers` resolves only the subjects whose rules name it. If a map is full, it
- * evicts identities of other connected clusters (the "mesh"), so that this cluster's entries fit.
+ * Resolving all subjects for each change would be correct, but slow. affected-subjects.ts says which can be left out.
+ * If a map is full, identities of other clusters make room (mesh-room.ts).
  */
 import { isDeepStrictEqual } from 'node:util';
+import { isEndpointIdentity, isCidrIdentity, RESERVED } from '../../../base/identity/index.ts';
 import {
-  isEndpointIdentity,
-  isCidrIdentity,
-  isMeshIdentity,
-  RESERVED,
-} from '../../../base/identity/index.ts';
-import {
-  differsBetween,
   EndpointIndex,
   PEER_NETWORK,
   type PeerIndex,
   resolveHost,
   resolver,
-  rulesNaming,
-  rulesNamingAnswers,
   shareOpenNetwork,
 } from '../../../policy/index.ts';
 import type { CompiledPolicy, Peer, PolicyContext, PolicyEntry, Resolution } from '../../../policy/index.ts';
+import { AffectedSubjects } from './affected-subjects.ts';
 import { hostSubjectFlags, type HostSubject } from './host-subject.ts';
 import type { PolicyMap } from './map.ts';
-import { displacedBy, countMeshEntries, type PeerTable, requireMeshRoom } from './mesh-room.ts';
+import { countMeshEntries, displacedIn, requireMeshRoom } from './mesh-room.ts';
 import { NetworkFacts } from './network-facts.ts';
 import type { FormerPeers } from './renumber.ts';
 
 const RESOLVER_OPTIONS = { sharesFilters: true };
-/** Checking this many rules for a peer takes about as long as resolving one subject. */
-const RULES_PER_SUBJECT = 30;
 
 /** The directions in which an identity has default deny. */
 export interface Enforced {
@@ -60,11 +50,9 @@ export class Subjects {
   host: HostSubject | undefined;
   readonly #policyMap: PolicyMap;
   readonly #facts: NetworkFacts;
-  /** The rules of the last `replace`; undefined if a change has failed since, which may have left other entries. */
-  #replacedWith: CompiledPolicy['rules'] | undefined;
+  readonly #affected: AffectedSubjects;
   /** Identities of containers on this host. */
   readonly #local = new Map<number, Peer>();
-  readonly #localIndex = new EndpointIndex();
   /** Identities of containers on other hosts. They may be local too; `endpoints` has each of them once. */
   readonly #remote = new Set<number>();
   readonly #enforced = new Map<number, Enforced>();
@@ -81,6 +69,7 @@ export class Subjects {
     this.#displace = displace;
     this.#policyMap = policyMap;
     this.#facts = new NetworkFacts(context);
+    this.#affected = new AffectedSubjects(this.#local, this.#facts);
   }
 
   list(): Peer[] {
@@ -111,7 +100,7 @@ export class Subjects {
   /** Adds a subject without entries. */
   add(subject: Peer): void {
     this.#local.set(subject.id, subject);
-    this.#localIndex.add(subject);
+    this.#affected.add(subject);
     if (!this.#remote.has(subject.id)) this.endpoints.add(subject);
   }
 
@@ -127,7 +116,7 @@ export class Subjects {
    */
   delete(identity: number): void {
     const subject = this.#local.get(identity);
-    if (subject !== undefined) this.#localIndex.delete(subject);
+    if (subject !== undefined) this.#affected.delete(subject);
     this.#local.delete(identity);
     this.#enforced.delete(identity);
     this.#restricted.delete(identity);
@@ -160,8 +149,10 @@ export class Subjects {
    * differ from those in force. `formerPeers` must then name all peers that have no entries yet.
    */
   replace(policy: CompiledPolicy, peers: PeerIndex, formerPeers: FormerPeers, isPartial = false): void {
-    const kept = isPartial && formerPeers.size === 0 ? this.#unchangedBy(policy) : new Set<number>();
-    this.#replacedWith = undefined;
+    const { requests } = this.#policyMap;
+    const kept =
+      isPartial && formerPeers.size === 0 ? this.#affected.unchangedBy(policy, requests) : new Set<number>();
+    this.#affected.invalidate();
     if (kept.size === 0) this.#facts.begin();
     const resolveOne = resolver(policy, peers, this.#facts.snapshot(), RESOLVER_OPTIONS);
     const changed = this.list().filter(({ id }) => !kept.has(id));
@@ -170,37 +161,25 @@ export class Subjects {
     // The choice of which identities of other clusters to evict needs all entries, so compute them all.
     if (kept.size > 0 && !this.#fits(kept, planned, ofHost)) return this.replace(policy, peers, formerPeers);
     const subjects = this.#evictMeshIfFull(planned, ofHost ?? [], { areAdded: false });
-    const externalIdentities = new Set([...peers.cidrIds.values(), ...peers.named.map(({ id }) => id)]);
-    const hasPeer = (peer: number): boolean => {
-      if (isCidrIdentity(peer)) return externalIdentities.has(peer);
-      return peer === PEER_NETWORK || !isEndpointIdentity(peer) || this.endpoints.get(peer) !== undefined;
-    };
     const desired = new Map([...subjects].map(([id, { entries }]) => [id, entries]));
     if (ofHost !== undefined) desired.set(RESERVED.host, ofHost);
     this.#policyMap.replace(
       desired,
-      { subjects, hasPeer, formerPeers },
+      { subjects, hasPeer: this.#peerTest(peers), formerPeers },
       ofHost && this.host && hostSubjectFlags(this.host),
       kept,
     );
     for (const [id, resolution] of subjects) this.#noteEnforcement(id, resolution);
-    this.#replacedWith = policy.rules;
+    this.#affected.noteReplaced(policy);
   }
 
-  /**
-   * Returns the subjects whose entries the new rules do not change. Subjects with L7 rules are never among them,
-   * because the sets of L7 rules of all subjects get their numbers together (renumber.ts).
-   */
-  #unchangedBy({ rules }: CompiledPolicy): Set<number> {
-    if (this.#replacedWith === undefined || !this.#facts.areCurrent()) return new Set();
-    const differs = differsBetween(this.#replacedWith, rules);
-    const isKept = (subject: Peer): boolean =>
-      !this.#policyMap.requests.hasSubject(subject.id) && !differs(subject);
-    return new Set(
-      this.list()
-        .filter(isKept)
-        .map(({ id }) => id),
-    );
+  /** Returns a test of whether a peer of an entry still exists. */
+  #peerTest({ cidrIds, named }: PeerIndex): (peer: number) => boolean {
+    const external = new Set([...cidrIds.values(), ...named.map(({ id }) => id)]);
+    return (peer) => {
+      if (isCidrIdentity(peer)) return external.has(peer);
+      return peer === PEER_NETWORK || !isEndpointIdentity(peer) || this.endpoints.get(peer) !== undefined;
+    };
   }
 
   /** Whether the policy map has space for the present entries of `kept`, with the planned ones and the host's. */
@@ -221,22 +200,9 @@ export class Subjects {
     const ofHost = (hasHost ? (this.#hostEntries(policy, peers) ?? []) : []).filter(
       ({ peer }) => !this.#policyMap.hasPeer(RESERVED.host, peer),
     );
-    const missing = this.#missingEntries(policy, peers, subjects ?? this.#concernedBy(policy, peers));
+    const missing = this.#missingEntries(policy, peers, subjects ?? this.#affected.byNewPeers(policy, peers));
     this.#add(this.#evictMeshIfFull(missing, ofHost, { areAdded: true }), formerPeers);
     if (hasHost) this.#policyMap.add(RESERVED.host, ofHost);
-  }
-
-  /**
-   * Returns the subjects that may need entries for new peers. For one identity or a DNS answer, these are usually few.
-   */
-  #concernedBy(policy: CompiledPolicy, peers: readonly Peer[] | PeerIndex): Peer[] {
-    const areEntriesCurrent = this.#replacedWith !== undefined && this.#facts.areCurrent();
-    const isFilteringFaster =
-      areEntriesCurrent && policy.rules.length <= RULES_PER_SUBJECT * this.#local.size;
-    const rules = isFilteringFaster && Array.isArray(peers) ? rulesFor(policy, peers) : undefined;
-    if (rules === undefined) return this.list();
-    const selected = rules.flatMap(({ subject }) => this.#localIndex.matching(subject));
-    return [...new Set(selected.flatMap(({ id }) => this.#local.get(id) ?? []))];
   }
 
   /**
@@ -289,14 +255,10 @@ export class Subjects {
   ): Map<number, Resolution> {
     const { ofMesh } = this.endpoints;
     if (ofMesh.size === 0) return planned;
-    const displacedIn = (table: PeerTable, next: readonly { peer: number }[]): number[] => {
-      if (next.length + (areAdded ? table.size : 0) <= table.capacity) return [];
-      return displacedBy([...(areAdded ? table.entries() : []), ...next], table.capacity, ofMesh);
-    };
     const { entries, requests } = joined(planned);
     const displaced = new Set([
-      ...displacedIn(this.#policyMap, [...entries, ...ofHost]),
-      ...displacedIn(this.#policyMap.requests, requests),
+      ...displacedIn(this.#policyMap, [...entries, ...ofHost], ofMesh, areAdded),
+      ...displacedIn(this.#policyMap.requests, requests, ofMesh, areAdded),
     ]);
     if (displaced.size === 0) return planned;
     for (const identity of displaced) this.#displace(identity);
@@ -317,7 +279,7 @@ export class Subjects {
     try {
       run();
     } catch (error) {
-      this.#replacedWith = undefined;
+      this.#affected.invalidate();
       throw error;
     } finally {
       const context = this.#facts.snapshot();
@@ -347,14 +309,6 @@ export class Subjects {
     else this.#restricted.delete(identity);
     this.#enforced.set(identity, { ingress: ingressEnforced, egress: egressEnforced });
   }
-}
-
-/** Returns the rules that can give their subjects entries for these peers; undefined if any subject may get some. */
-function rulesFor(policy: CompiledPolicy, peers: readonly Peer[]): CompiledPolicy['rules'] | undefined {
-  if (peers.every(({ named }) => named !== undefined)) return rulesNamingAnswers(policy, peers);
-  const [peer] = peers.length === 1 ? peers : [];
-  const isOfCluster = peer !== undefined && isEndpointIdentity(peer.id) && !isMeshIdentity(peer.id);
-  return isOfCluster ? rulesNaming(policy.rules, peer) : undefined;
 }
 
 function joined(bySubject: ReadonlyMap<number, Entries>): Entries {
