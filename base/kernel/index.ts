@@ -57,7 +57,7 @@ export { isLargeSet } from './firewall/set-summary.ts';
 export { isClosingPostponed } from './firewall/late-closing.ts';
 export { LiveSet } from './firewall/live-set.ts';
 export { NftTable } from './firewall/table.ts';
-export type { NftChain, TableContent } from './firewall/table.ts';
+export type { NftChain, TableContent } from './firewall/table-content.ts';
 export { type LoggedPacket, readPacketLog } from './firewall/packet-log.ts';
 export { legacyFingerprint } from './firewall/legacy.ts';
 export {

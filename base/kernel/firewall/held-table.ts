@@ -21,7 +21,7 @@ import type { TableName } from './nftables-write.ts';
 import { listIn, NETFILTER } from './nftables.ts';
 import type { NftSet } from './sets.ts';
 import { NftTable } from './table.ts';
-import type { TableContent } from './table.ts';
+import type { TableContent } from './table-content.ts';
 
 const HOLDER = ['sleep', '2147483647'] as const;
 const EXIT_TIMEOUT_MS = 5000;

@@ -1,12 +1,13 @@
 /**
  * weir keeps the address lists that rules of its host firewall name in sets of nf_tables, and must notice when another
- * process changes or flushes one. This file summarizes the wanted content of such a set, so that table.ts can compare
- * it with the kernel's. The set is given as bounds: the first value of each interval, and the first value after it.
+ * process changes or flushes one. This file summarizes the wanted content of such a set, so that bounded-sets.ts can
+ * compare it with the kernel's. The set is given as bounds: the first value of each interval, and the first value after
+ * it.
  *
  * A summary allows two checks. `matchesKernel` lists the kernel's whole set, and compares the count and the checksum of
- * its bounds. That takes seconds for a large set, which is too slow to repeat at each change of any table. So table.ts
- * lists a large set only if another process has written it. The kernel can drop the notifications of such a write, so
- * at other times table.ts looks up the few values in `sample`, which shows at least whether the set was flushed.
+ * its bounds. That takes seconds for a large set, which is too slow to repeat at each change of any table. So a large
+ * set is listed only if another process has written it. The kernel can drop the notifications of such a write, so at
+ * other times the few values in `sample` are looked up, which shows at least whether the set was flushed.
  */
 import { crc32 } from 'node:zlib';
 import type { Steps } from '../../core/index.ts';

@@ -8,89 +8,29 @@
  * element of a map changes, `update` deletes and adds only that element. After `nft flush ruleset`, `repair` finds no
  * table, writes all sets and chains again, and returns true.
  *
- * Sets with `bounds` are the exception. They hold the address lists of the host firewall, and can be so large that
- * writing or listing one takes seconds. So they are handled in parts, between which the caller can do other work.
- * `writePart` fills such a set, which is called staged until an `update` uses it. `doubtful` names the sets that may
- * have been changed, and `postponeComparisons` and `comparePart` check them against a checksum (set-summary.ts).
+ * table-content.ts computes the difference. Sets with `bounds` are the exception: they can be so large that they are
+ * written and compared in parts, by bounded-sets.ts.
  */
-import { finish, type Steps } from '../../core/index.ts';
 import { KernelError } from '../failure.ts';
-import { decodeAttributes, nested, readText, text, u32be } from '../netlink/attribute.ts';
+import { decodeAttributes, readText, text, u32be } from '../netlink/attribute.ts';
 import { FLAG } from '../netlink/message.ts';
 import { NetlinkSocket } from '../netlink/socket.ts';
-import { HOOKS } from './chain.ts';
+import { BoundedSets } from './bounded-sets.ts';
 import type { Chain } from './chain.ts';
 import { isUnsupported } from './dump.ts';
-import type { Rule } from './expressions.ts';
 import { ForeignWrites, type Written } from './foreign-writes.ts';
 import { closeSoon, postponeClosing } from './late-closing.ts';
-import { appendRule, CHAIN_NAME, commit, flushChain } from './nftables-write.ts';
-import type { Step, TableName } from './nftables-write.ts';
+import { CHAIN_NAME, commit, type Step, type TableName } from './nftables-write.ts';
 import { FAMILY_NUMBER, NETFILTER } from './nftables.ts';
-import { matchesKernel, SetSummary, summarize } from './set-summary.ts';
-import {
-  addBounds,
-  addExpiring,
-  changeElements,
-  createSet,
-  deleteSet,
-  isDynamic,
-  readElements,
-  selectElements,
-  setNames,
-} from './sets.ts';
+import { addExpiring, isDynamic, readElements, selectElements, setNames } from './sets.ts';
 import type { Elements, NftSet } from './sets.ts';
-
-export interface NftChain {
-  name: string;
-  /** The hook of a base chain. It is missing if only jumps lead to the chain. */
-  base?: { hook: (typeof HOOKS)[number]; type: 'filter' | 'nat' | 'route'; priority: number };
-  rules: readonly Rule[];
-}
-
-export interface TableContent {
-  sets: readonly NftSet[];
-  chains: readonly NftChain[];
-  /** The names of further sets that must not be deleted, because `writePart` is preparing them for a later `update`. */
-  staged?: readonly string[];
-}
+import { difference, formerSets, incompleteMark, NOTHING } from './table-content.ts';
+import type { NftChain, TableContent } from './table-content.ts';
 
 const GET = { table: (10 << 8) | 1, elements: (10 << 8) | 13, generation: (10 << 8) | 16 } as const;
 const [TABLE_NAME, TABLE_HANDLE, GENERATION] = [1, 4, 1];
 const [TABLE_FLAGS, DORMANT, OWNER] = [2, 1, 2];
-const CHAIN = { hook: 4, policy: 5, type: 7 } as const;
-const ACCEPT = 1;
-const HOOK = { number: 1, priority: 2 } as const;
-const NOTHING: Elements = new Map();
-const MESSAGES_PER_PART = 5;
-
-/** Returns the name of the empty set whose existence marks `set` as only partly written (`writePart`). */
-const incompleteMark = (set: string): string => `${set}-incomplete`;
-
-function nextPart(steps: Iterator<Step>): Step[] {
-  const part: Step[] = [];
-  for (let next = steps.next(); next.done !== true; next = steps.next())
-    if (part.push(next.value) === MESSAGES_PER_PART) break;
-  return part;
-}
-
-function keptSets({ sets, staged = [] }: TableContent): { name: string }[] {
-  return [...sets, ...[...staged, ...staged.map(incompleteMark)].map((name) => ({ name }))];
-}
-
-function createChain({ name, base }: NftChain): Step {
-  if (base === undefined) return ['newChain', FLAG.create, text(CHAIN_NAME, name)];
-  const hook = nested(
-    CHAIN.hook,
-    u32be(HOOK.number, HOOKS.indexOf(base.hook)),
-    u32be(HOOK.priority, base.priority),
-  );
-  return ['newChain', FLAG.create, text(CHAIN_NAME, name), hook, text(CHAIN.type, base.type)];
-}
-
-function encodeChain({ rules }: NftChain): Buffer {
-  return Buffer.concat(rules.flat(2));
-}
+const [CHAIN_POLICY, ACCEPT] = [5, 1];
 
 /** Returns a text that changes if a rule is replaced, but not with its counters. */
 function describeRules({ rules }: Chain): string {
@@ -123,14 +63,14 @@ export class NftTable {
   #sets = new Map<string, Elements>();
   /** The rules of each chain as they were first read after its last write. */
   readonly #rulesAsFirstRead = new Map<string, string>();
-  /** The summaries of the sets with `bounds` that were written or compared, by name. */
-  readonly #summaries = new Map<string, SetSummary>();
-  /** The rest of each set that `writePart` has begun. */
-  readonly #unwritten = new Map<string, { steps: Iterator<Step>; summary: SetSummary }>();
-  /** The rest of each comparison that `comparePart` has to do. */
-  readonly #postponed = new Map<string, Steps<void>>();
-  /** The sets that the next `repair` has to replace. */
-  readonly #differing = new Set<string>();
+  readonly #bounded = new BoundedSets({
+    name: () => this.#name,
+    sets: () => this.#sets,
+    write: (...steps) => this.#write(...steps),
+    hasElements: (set, keys) =>
+      this.#get(GET.elements, text(TABLE_NAME, this.#name.table), ...selectElements(set, keys)) !== undefined,
+    onPart: () => NftTable.parts++,
+  });
   #hasNewDynamicSet = false;
 
   constructor(name: TableName, socket?: NetlinkSocket) {
@@ -160,7 +100,7 @@ export class NftTable {
   /** Writes what has changed since the last call. */
   update(content: TableContent): void {
     for (const set of content.sets) while (set.bounds !== undefined && this.writePart(set));
-    const former = missingIn(keptSets(content), this.#sets);
+    const former = formerSets(content, this.#sets);
     this.expectDeletion(former);
     const steps = this.#steps(content);
     if (steps.length > 0) {
@@ -169,13 +109,9 @@ export class NftTable {
       this.#handle ??= this.#readHandle();
     }
     this.#chains = new Map(content.chains.map((chain) => [chain.name, chain]));
-    for (const name of former) {
-      this.#sets.delete(name);
-      this.#endComparison(name);
-    }
+    for (const name of former) this.#sets.delete(name);
     for (const { name, elements = NOTHING } of content.sets) this.#sets.set(name, elements);
-    for (const bySet of [this.#summaries, this.#unwritten, this.#differing])
-      for (const name of bySet.keys()) if (!this.#sets.has(name)) bySet.delete(name);
+    this.#bounded.forgetDeleted(former);
   }
 
   /**
@@ -189,16 +125,17 @@ export class NftTable {
     const [handle, known] = [this.#handle, this.#sets];
     const written = (this.#foreignWrites ??= new ForeignWrites(this.#name, this.#open().port)).take();
     const isAsWritten = this.#read(content, tableChains, written);
-    this.#endOutdatedComparisons(handle, written);
+    const isReplaced = handle !== undefined && handle !== this.#handle;
+    this.#bounded.endComparisons((set) => isReplaced || !this.#sets.has(set) || written.sets.has(set));
     // a set is "known" if the table is still the same, and no other program has written the set
     const isKnown = (set: string): boolean =>
       handle === this.#handle && known.has(set) && !written.sets.has(set);
-    for (const set of this.#unwritten.keys()) if (!isKnown(set)) this.#unwritten.delete(set);
-    const damaged = content.sets.filter((set) => this.#isDamaged(set, isKnown(set.name)));
+    this.#bounded.restartWrites((set) => !isKnown(set));
+    const damaged = content.sets.filter((set) => this.#bounded.isDamaged(set, isKnown(set.name)));
     const isIntact = !this.#reactivate(tableChains) && isAsWritten && damaged.length === 0;
     try {
       this.update({ ...content, staged: content.staged?.filter(isKnown) ?? [] });
-      for (const set of damaged) this.#refill(set, content);
+      for (const set of damaged) this.#bounded.refill(set, content.chains);
     } catch (error) {
       if (this.#handle === undefined || isIntact) throw error;
       this.#replace(content);
@@ -213,15 +150,13 @@ export class NftTable {
     const isReplaced = this.#handle !== undefined && this.#handle !== this.#readHandle();
     return large.filter(({ name }) => {
       if (isReplaced || !present.includes(name) || present.includes(incompleteMark(name))) return true;
-      if (this.#differing.has(name) || this.#foreignWrites?.hasSet(name) === true) return true;
-      const summary = this.#summaries.get(name);
-      return summary !== undefined && this.#lacksSample(name, summary);
+      return this.#foreignWrites?.hasSet(name) === true || this.#bounded.seemsChanged(name);
     });
   }
 
   /** Whether `comparePart` has work left. */
   get hasPostponed(): boolean {
-    return this.#postponed.size > 0;
+    return this.#bounded.hasPostponed;
   }
 
   /**
@@ -229,11 +164,7 @@ export class NftTable {
    * intact. Sets of an earlier call that are not compared yet count as changed.
    */
   postponeComparisons(sets: readonly NftSet[]): void {
-    for (const name of this.#postponed.keys()) {
-      this.#endComparison(name);
-      this.#differing.add(name); // nothing has shown that it is intact
-    }
-    for (const set of sets) this.#postponed.set(set.name, this.#compare(set));
+    this.#bounded.postponeComparisons(sets);
   }
 
   /**
@@ -241,9 +172,7 @@ export class NftTable {
    * that differ.
    */
   comparePart(): boolean {
-    const [name, steps] = this.#postponed.entries().next().value ?? [];
-    if (name !== undefined && steps?.next().done === true) this.#postponed.delete(name);
-    return name !== undefined;
+    return this.#bounded.comparePart();
   }
 
   /**
@@ -251,7 +180,7 @@ export class NftTable {
    * (late-closing.ts).
    */
   expectDeletion(sets: readonly string[] = [...this.#sets.keys()]): void {
-    if (sets.some((name) => this.#summaries.get(name)?.isLarge)) postponeClosing();
+    if (sets.some((name) => this.#bounded.isLarge(name))) postponeClosing();
   }
 
   /** Returns whether a dynamic set has been created since the last call. Such a set begins empty. */
@@ -287,94 +216,10 @@ export class NftTable {
 
   /**
    * Writes the next part of a set with `bounds`, before a rule names it. Returns false, and writes nothing, if the set
-   * is complete. One transaction would need too much memory: if any process listens to changes of nf_tables, the kernel
-   * holds a page for each element until the transaction ends. A second set, NAME-incomplete, exists until the last part
-   * is written.
+   * is complete.
    */
   writePart(set: NftSet): boolean {
-    const { name } = set;
-    const [mark, isPresent] = [incompleteMark(name), this.#sets.has(name)];
-    if (isPresent && !this.#sets.has(mark)) return false;
-    const rest = isPresent ? this.#unwritten.get(name) : undefined;
-    // after a failure, the set begins anew
-    this.#unwritten.delete(name);
-    if (rest === undefined) {
-      if (isPresent) this.#write(deleteSet(name));
-      this.#sets.delete(name);
-      this.#write(createSet(set, 0), createSet({ name: mark, key: set.key, elements: NOTHING }, 1));
-      this.#sets.set(name, NOTHING).set(mark, NOTHING);
-      const summary = new SetSummary();
-      this.#unwritten.set(name, { summary, steps: addBounds(set, (bound) => summary.add(bound)) });
-      return true;
-    }
-    const part = nextPart(rest.steps);
-    if (part.length === MESSAGES_PER_PART) {
-      this.#write(...part);
-      NftTable.parts++;
-      this.#unwritten.set(name, rest);
-      return true;
-    }
-    this.#write(...part, deleteSet(mark));
-    this.#sets.delete(mark);
-    this.#summaries.set(name, rest.summary);
-    return true;
-  }
-
-  /**
-   * Whether another program has changed a complete set with `bounds`. `isKnown` means that no other program has been
-   * seen to write the set since this object last wrote or read it.
-   */
-  #isDamaged(set: NftSet, isKnown: boolean): boolean {
-    const { name, bounds } = set;
-    if (bounds === undefined || !this.#sets.has(name) || this.#sets.has(incompleteMark(name))) return false;
-    if (this.#postponed.has(name)) return false;
-    if (this.#differing.delete(name)) return true;
-    const summary = this.#summaries.get(name) ?? finish(summarize(set));
-    this.#summaries.set(name, summary);
-    if (!isKnown || summary.sample.length === 0) return !finish(matchesKernel(this.#name, name, summary));
-    return this.#lacksSample(name, summary);
-  }
-
-  /** Whether the kernel's set lacks one of the sample's elements. The kernel then fails the whole request. */
-  #lacksSample(name: string, { sample }: SetSummary): boolean {
-    const table = text(TABLE_NAME, this.#name.table);
-    return this.#get(GET.elements, table, ...selectElements(name, sample)) === undefined;
-  }
-
-  *#compare(set: NftSet): Steps<void> {
-    const summary = yield* summarize(set);
-    this.#summaries.set(set.name, summary);
-    if (!(yield* matchesKernel(this.#name, set.name, summary))) this.#differing.add(set.name);
-  }
-
-  /** Ends the comparisons of the sets that another program has changed since the table had this handle. */
-  #endOutdatedComparisons(handle: string | undefined, written: Written): void {
-    const isReplaced = handle !== undefined && handle !== this.#handle;
-    for (const set of this.#postponed.keys())
-      if (isReplaced || !this.#sets.has(set) || written.sets.has(set)) this.#endComparison(set);
-  }
-
-  /** Ends a postponed comparison early, and closes its socket. */
-  #endComparison(name: string): void {
-    this.#postponed.get(name)?.return();
-    this.#postponed.delete(name);
-  }
-
-  /**
-   * Replaces a set that rules use, a large one in parts. A flush would need a page for each element, and a set can only be
-   * deleted together with its rules.
-   */
-  #refill(set: NftSet, { chains }: TableContent): void {
-    const chainsUsingSet = chains.filter((chain) => encodeChain(chain).includes(set.name));
-    const steps = addBounds(set);
-    this.#write(
-      ...chainsUsingSet.map(({ name }) => flushChain(name)),
-      deleteSet(set.name),
-      createSet(set, 0),
-      ...nextPart(steps),
-      ...chainsUsingSet.flatMap(({ name, rules }) => rules.map((rule) => appendRule(name, rule))),
-    );
-    for (let part = nextPart(steps); part.length > 0; part = nextPart(steps)) this.#write(...part);
+    return this.#bounded.writePart(set);
   }
 
   /**
@@ -386,7 +231,7 @@ export class NftTable {
       this.#get(GET.table, text(TABLE_NAME, this.#name.table))?.get(TABLE_FLAGS)?.readUInt32BE() ?? 0;
     const policyResets = tableChains
       .filter(({ drops }) => drops)
-      .map(({ name }): Step => ['newChain', 0, text(CHAIN_NAME, name), u32be(CHAIN.policy, ACCEPT)]);
+      .map(({ name }): Step => ['newChain', 0, text(CHAIN_NAME, name), u32be(CHAIN_POLICY, ACCEPT)]);
     if (policyResets.length > 0) this.#write(...policyResets);
     if ((flags & DORMANT) === 0) return policyResets.length > 0;
     commit(this.#open(), this.#name, [['newTable', 0, u32be(TABLE_FLAGS, flags & ~DORMANT)]]);
@@ -403,11 +248,10 @@ export class NftTable {
    * cannot be changed into the wanted ones.
    */
   #replace(content: TableContent): void {
-    const fresh = new NftTable(this.#name);
     commit(this.#open(), this.#name, [
       ['deleteTable', 0],
       ['newTable', FLAG.create],
-      ...fresh.#steps(content),
+      ...difference({ chains: new Map(), sets: new Map() }, content).steps,
     ]);
     this.#handle = undefined;
     this.#chains.clear();
@@ -447,29 +291,12 @@ export class NftTable {
     );
   }
 
-  /**
-   * Returns the steps from the known state to `content`. Sets and chains are created before a rule names them, and are
-   * deleted after the last such rule.
-   */
+  /** Returns the steps from the known state to `content`, and notes what they make outdated. */
   #steps(content: TableContent): Step[] {
-    const { sets, chains } = content;
-    const changed = chains.filter((chain) => {
-      const before = this.#chains.get(chain.name);
-      return before === undefined || (before !== chain && !encodeChain(before).equals(encodeChain(chain)));
-    });
-    const formerChains = missingIn(chains, this.#chains);
-    for (const name of [...changed.map((chain) => chain.name), ...formerChains])
-      this.#rulesAsFirstRead.delete(name);
-    this.#hasNewDynamicSet ||= sets.some((set) => isDynamic(set) && !this.#sets.has(set.name));
-    return [
-      ...sets.flatMap((set, id) => (this.#sets.has(set.name) ? [] : [createSet(set, id), ...addBounds(set)])),
-      ...sets.flatMap((set) => changeElements(set, this.#sets.get(set.name) ?? NOTHING)),
-      ...changed.filter(({ name }) => !this.#chains.has(name)).map(createChain),
-      ...[...changed.map(({ name }) => name), ...formerChains].map(flushChain),
-      ...changed.flatMap(({ name, rules }) => rules.map((rule) => appendRule(name, rule))),
-      ...formerChains.map((name): Step => ['deleteChain', 0, text(CHAIN_NAME, name)]),
-      ...missingIn(keptSets(content), this.#sets).map(deleteSet),
-    ];
+    const { steps, flushed } = difference({ chains: this.#chains, sets: this.#sets }, content);
+    for (const name of flushed) this.#rulesAsFirstRead.delete(name);
+    this.#hasNewDynamicSet ||= content.sets.some((set) => isDynamic(set) && !this.#sets.has(set.name));
+    return steps;
   }
 
   #readHandle(): string | undefined {
@@ -492,9 +319,4 @@ export class NftTable {
   #open(): NetlinkSocket {
     return (this.#socket ??= new NetlinkSocket(NETFILTER.protocol));
   }
-}
-
-function missingIn(wanted: readonly { name: string }[], present: ReadonlyMap<string, unknown>): string[] {
-  const names = new Set(wanted.map(({ name }) => name));
-  return [...present.keys()].filter((name) => !names.has(name));
 }
