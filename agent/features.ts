@@ -4,7 +4,7 @@
  * subsystems that belong to no feature: the API, the search for drift, and the release of free memory.
  */
 import { release } from 'node:os';
-import { backgroundTasks, listenOnSocket, readBuild } from '../base/core/index.ts';
+import { COMPARE_MS, backgroundTasks, listenOnSocket, readBuild } from '../base/core/index.ts';
 import {
   apiSocket,
   auditLogSubsystem,
@@ -79,8 +79,6 @@ export const FEATURES: readonly Feature<AgentConfig>[] = [
   pageFeature,
 ];
 
-/** The interval at which `driftSubsystem` runs the comparisons. */
-const COMPARE_MS = 30_000;
 const RELEASE_MS = 30_000;
 
 const build = readBuild();

@@ -114,7 +114,7 @@ function parts(change: Record<string, unknown> = {}): Sources {
       connectionLimits: { read: () => ({ table: NO_CONNECTIONS, shares: [] }), warning: () => undefined },
       hosts: { list: () => new Map(Object.entries(healthy.hosts)) },
       divertedRoutes: () => [],
-      repairs: { faults: () => healthy.faults },
+      repairs: { differences: () => healthy.faults },
       problems: { list: () => [...healthy.problems] },
       endpoints: { list: () => healthy.endpoints.map(() => ({})) },
       object: { maps: { ...fakeMaps(healthy.used), metrics: { get: () => ({ packets: 4n, bytes: 0n }) } } },

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { type Comparison, Drift } from './drift.ts';
+import { test, type TestContext } from 'node:test';
+import { COMPARE_MS, type Comparison, Drift, PromptRepairs } from './drift.ts';
 import { silentLog } from './log.ts';
+import { Supervisor } from './supervisor.ts';
 import { eventually } from './wait.test-support.ts';
 
 const TIMES = { settleMs: 1, waitMs: 600_000, timeoutMs: 600_000 };
@@ -110,4 +111,70 @@ test('the status shows five differences, and counts the others', async () => {
   const drift = driftWith([{ name: 'ports', differences: () => 'a b c d e f g'.split(' ') }]);
   await drift.compare();
   assert.equal(drift.status().message, 'a; b; c; d; e; and 2 more, which the log has');
+});
+
+/** Starts the prompt repair of a device, with mocked timers. Its first `failures` repairs throw. */
+function watchDevice({ mock }: TestContext, { followsHost = false, failures = 0 } = {}) {
+  mock.timers.enable({ apis: ['setTimeout'] });
+  const supervisor = new Supervisor(silentLog);
+  const repairs = new PromptRepairs(supervisor);
+  const device = { isDown: false, repairs: 0 };
+  const repair = repairs.add({
+    name: 'repair the device',
+    followsHost,
+    differences: () => (device.isDown ? ['it is down'] : []),
+    repair: () => {
+      if (++device.repairs <= failures) throw new Error('no');
+      device.isDown = false;
+    },
+  });
+  const repairsAfter = async (ms: number): Promise<number> => {
+    mock.timers.tick(ms);
+    await new Promise(setImmediate);
+    return device.repairs;
+  };
+  return { supervisor, repairs, repair, device, repairsAfter };
+}
+
+test('a prompt repair follows a change of the host at once, but only if something differs', async (t) => {
+  const { repairs, device, repairsAfter } = watchDevice(t);
+  repairs.noteChange();
+  assert.equal(await repairsAfter(1), 0);
+  device.isDown = true;
+  repairs.noteChange();
+  assert.equal(await repairsAfter(1), 1);
+});
+
+test('a prompt repair that follows the host runs once for a change, also without a difference', async (t) => {
+  const { repairs, repairsAfter } = watchDevice(t, { followsHost: true });
+  repairs.noteChange();
+  assert.deepEqual([await repairsAfter(1), await repairsAfter(COMPARE_MS)], [1, 1]);
+});
+
+test('the status gets the differences of a prompt repair, and starts it', async (t) => {
+  const { repairs, device, repairsAfter } = watchDevice(t);
+  device.isDown = true;
+  assert.deepEqual(
+    [repairs.differences(), await repairsAfter(1), repairs.differences()],
+    [['it is down'], 1, []],
+  );
+});
+
+test('a requested repair that fails is vital, and is repeated without a difference', async (t) => {
+  const { supervisor, repair, repairsAfter } = watchDevice(t, { failures: 1 });
+  repair.request();
+  await repairsAfter(1);
+  assert.deepEqual(supervisor.failing, [
+    { name: 'repair the device', reason: 'no', failures: 1, isVital: true },
+  ]);
+  assert.deepEqual([await repairsAfter(100), supervisor.failing], [2, []]);
+});
+
+test('a prompt repair finds a difference without an event, until it is closed', async (t) => {
+  const { repairs, device, repairsAfter } = watchDevice(t);
+  device.isDown = true;
+  assert.equal(await repairsAfter(COMPARE_MS), 1);
+  await repairs.close();
+  device.isDown = true;
+  assert.equal(await repairsAfter(COMPARE_MS), 1);
 });

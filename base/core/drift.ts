@@ -4,17 +4,25 @@
  * repairs such drift: differences between the intended state and the real one.
  *
  * Each part of weir contributes a `Comparison`, which reads the real state again from Docker, the kernel, weir's store
- * or a proxy. A new difference counts only if a second run finds it too, because a container that starts or stops
- * causes short ones. It is then repaired if possible. Whatever remains after a third run appears in `weir status`.
+ * or a proxy, and repairs it if it can. All run every 30 seconds and for each `weir status`, on one of two schedules:
  *
- * Example: the API socket is deleted. Its comparison reports "the socket /run/weir/weir.sock was deleted or replaced",
- * and again 300 ms later. The repair listens again, and the log gets "repaired a difference".
+ * - `Drift` is patient, because a container that starts or stops causes short differences. A new one counts only if a
+ *   second run finds it too. It is then repaired, and whatever remains after a third run appears in `weir status`.
+ *   Example: the API socket is deleted. Its comparison reports that, and again 300 ms later. The repair listens again,
+ *   and the log gets "repaired a difference".
+ * - `PromptRepairs` is for devices, routes and programs, without which containers are cut off. It also runs after each
+ *   change of the host's network, repairs without a second look, and retries until that succeeds. `weir status` shows
+ *   the differences that it finds, before their repair.
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Component } from './api.gen.ts';
 import { describeError } from './errors.ts';
 import type { Log } from './log.ts';
+import type { Supervisor, Task } from './supervisor.ts';
+
+/** The time between two runs of a comparison. Linux reports no event when, for example, a program is detached. */
+export const COMPARE_MS = 30_000;
 
 export interface Comparison {
   /** What is compared, for "cannot compare <name>": "published ports". */
@@ -27,6 +35,23 @@ export interface Comparison {
   isVital?: boolean;
 }
 
+/** A comparison for `PromptRepairs`. It answers at once, and each of its differences breaks traffic or policy. */
+export interface PromptComparison extends Omit<Comparison, 'isVital'> {
+  /** What `repair` does, for "cannot <name>": "update the uplinks". */
+  name: string;
+  differences(): string[];
+  repair(): void | Promise<void>;
+  /** Whether `repair` must run after each change of the host's links, addresses or routes, even without a difference. */
+  followsHost?: boolean;
+}
+
+export interface Repair {
+  /** Runs the repair soon, also without a difference. */
+  request(): void;
+  /** Resolves when a repair in progress has ended. */
+  stop(): Promise<void>;
+}
+
 export interface DriftTimes {
   /** A difference counts if it still exists after this time. A container that starts or stops causes shorter ones. */
   settleMs: number;
@@ -37,6 +62,8 @@ export interface DriftTimes {
 }
 
 const TIMES: DriftTimes = { settleMs: 300, waitMs: 5_000, timeoutMs: 20_000 };
+/** The longest delay before a prompt repair that has failed is tried again. */
+const MAX_RETRY_MS = 5_000;
 /** The number of differences that the status shows. It only counts the others. */
 const SHOWN = 5;
 /** The abort reason for a finished comparison. It is shared, because creating an error costs more than most comparisons. */
@@ -164,5 +191,72 @@ export class Drift {
     this.#remaining.set(comparison, lines);
     if (isBroken) this.#broken.add(comparison);
     else this.#broken.delete(comparison);
+  }
+}
+
+/** Gives each comparison a task of the supervisor, which retries a repair that has failed. */
+export class PromptRepairs {
+  readonly #supervisor: Supervisor;
+  readonly #tasks = new Map<PromptComparison, Task>();
+  /** The comparisons whose repair was requested, or has failed. */
+  readonly #due = new Set<PromptComparison>();
+
+  constructor(supervisor: Supervisor) {
+    this.#supervisor = supervisor;
+  }
+
+  add(comparison: PromptComparison): Repair {
+    const task = this.#supervisor.start({
+      name: comparison.name,
+      // Traffic depends on the repair, so `weir status` reports a failure, not a warning, if it keeps failing.
+      isVital: true,
+      afterMs: COMPARE_MS,
+      everyMs: COMPARE_MS,
+      maxRetryMs: MAX_RETRY_MS,
+      run: () => this.#run(comparison),
+    });
+    this.#tasks.set(comparison, task);
+    return {
+      request: () => {
+        this.#due.add(comparison);
+        task.wake();
+      },
+      stop: () => {
+        this.#tasks.delete(comparison);
+        return task.stop();
+      },
+    };
+  }
+
+  /** Runs all comparisons soon. Call it after the host's network has changed. */
+  noteChange(): void {
+    for (const [comparison, task] of this.#tasks) {
+      if (comparison.followsHost === true) this.#due.add(comparison);
+      task.wake();
+    }
+  }
+
+  /** Returns the present differences of all comparisons, and starts their repair. */
+  differences(): string[] {
+    return [...this.#tasks].flatMap(([comparison, task]) => {
+      const differences = comparison.differences();
+      if (differences.length > 0) task.wake();
+      return differences;
+    });
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#tasks.values()].map((task) => task.stop()));
+    this.#tasks.clear();
+  }
+
+  async #run(comparison: PromptComparison): Promise<void> {
+    if (!this.#due.delete(comparison) && comparison.differences().length === 0) return;
+    try {
+      await comparison.repair();
+    } catch (error) {
+      this.#due.add(comparison);
+      throw error;
+    }
   }
 }

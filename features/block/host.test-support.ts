@@ -4,9 +4,9 @@ import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { silentLog, Supervisor, type Task } from '../../base/core/index.ts';
+import { PromptRepairs, silentLog, Supervisor, type Task } from '../../base/core/index.ts';
 import type { InterfaceAddress, Link, SshConnection } from '../../base/kernel/index.ts';
-import { type Frontend, type HostView, Repairs } from '../../network/datapath/index.ts';
+import type { Frontend, HostView } from '../../network/datapath/index.ts';
 import { BlockLists } from './block-lists.ts';
 import { bootSeconds } from './boot-time.ts';
 import { Dropper, type Surroundings } from './dropper/dropper.ts';
@@ -189,7 +189,7 @@ export class Host {
     const { dropper, supervisor } = this;
     this.stored = await StoredLists.open(this.folder);
     this.#lists = new BlockLists({
-      ...{ stored: this.stored, dropper, supervisor, repairs: new Repairs(supervisor) },
+      ...{ stored: this.stored, dropper, supervisor, repairs: new PromptRepairs(supervisor) },
       ...{ needs: () => this.needs, sessions: () => this.sessions },
     });
     await this.#lists.restore({ hasCrowdsec });

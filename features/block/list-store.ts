@@ -17,6 +17,8 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
+  type PromptRepairs,
+  type Repair,
   changedFileLine,
   type Comparison,
   describeError,
@@ -27,7 +29,6 @@ import {
   type Task,
   UserError,
 } from '../../base/core/index.ts';
-import type { Repair, Repairs } from '../../network/datapath/index.ts';
 import { bootSeconds, readBootTime } from './boot-time.ts';
 import type { Dropper, Surroundings } from './dropper/dropper.ts';
 import type { Groups } from './dropper/entry-map.ts';
@@ -58,7 +59,7 @@ export interface ListStoreOptions {
   dropper: Dropper;
   /** Returns what the host depends on besides its routes and its cluster. */
   needs: () => Omit<Needs, 'exempt'>;
-  repairs: Pick<Repairs, 'add'>;
+  repairs: Pick<PromptRepairs, 'add'>;
   supervisor: Supervisor;
 }
 
@@ -315,7 +316,7 @@ export class ListStore {
 
   #startTasks(): { repair: Repair; tidy: Task } {
     const { repairs, dropper, supervisor } = this.#options;
-    const faults = (): string[] => {
+    const differences = (): string[] => {
       // changes of resolv.conf cause no event, so they are detected here
       if (!isDeepStrictEqual(this.#presentNeeds(), this.#needs)) this.noteChange();
       return dropper.faults();
@@ -323,7 +324,7 @@ export class ListStore {
     return {
       repair: repairs.add({
         name: 'enforce the block lists',
-        faults,
+        differences,
         repair: () => this.#refresh(),
         // Enforce again after each change of the host's network, because devices and exemptions depend on it.
         followsHost: true,

@@ -11,10 +11,10 @@
  * (proxy/proxy.ts), and the rules. `client` is always a container's address, and `server` the address to which it has
  * sent the query.
  */
-import { DnsRedirect, type Repair } from '../../network/datapath/index.ts';
+import { DnsRedirect } from '../../network/datapath/index.ts';
 import type { FlowEvent } from '../../observe/index.ts';
 import { BugError, TCP, UDP } from '../../base/core/index.ts';
-import type { Subsystem } from '../../base/core/index.ts';
+import type { Repair, Subsystem } from '../../base/core/index.ts';
 import type { BlockedNames } from './blocked-names.ts';
 import { GatewayDns } from './gateway-dns.ts';
 import type { NamesOptions } from './options.ts';
@@ -103,7 +103,7 @@ export function openDnsProxy(options: Options): OpenDnsProxy {
       // Blocked domains must be in force when the agent is ready. After a failure, the repair tries again and reports it.
       const isOpen = blockedNames.isActive && (await Promise.allSettled([run()]))[0].status === 'fulfilled';
       // Otherwise the first repair opens the sockets, and later ones open them again after a fault.
-      repair = datapath.repairs.add({ name: TASK, faults: () => redirect?.faults() ?? [], repair: run });
+      repair = datapath.repairs.add({ name: TASK, differences: () => redirect?.faults() ?? [], repair: run });
       if (!isOpen) repair.request();
     },
     close: async () => {

@@ -21,7 +21,7 @@
  * services, and a floating address waits for the firewall rules. Parts that forwarding does not need are subsystems of
  * their own (network/subsystems/datapath-parts.ts).
  */
-import { cidrContains, Listeners, parseCidr } from '../../base/core/index.ts';
+import { PromptRepairs, type Repair, cidrContains, Listeners, parseCidr } from '../../base/core/index.ts';
 import { BridgePhase, ConfigFlag, type DatapathObject } from '../../bpf/index.ts';
 import { CidrIdentities, RESERVED } from '../../base/identity/index.ts';
 import { hasFeature, hasIpv6, Netlink, readChains, readSysctl } from '../../base/kernel/index.ts';
@@ -56,7 +56,6 @@ import { HostProblems } from './uplink/host-problems.ts';
 import { ownerIdentities, writeFormer } from './policy/former-identities.ts';
 import { Ipcache } from './policy/ipcache.ts';
 import { PolicyMap } from './policy/map.ts';
-import { type Part, type Repair, Repairs } from './repairs.ts';
 import { localPorts, reservePorts } from './service/reserved-ports.ts';
 import type { PortRange } from './service/reserved-ports.ts';
 import { Balancer } from './service/balancer.ts';
@@ -93,7 +92,7 @@ export class Datapath {
   readonly hostRouting: HostRouting;
   /** The failed attempts to configure the host, which do not stop the agent. */
   readonly problems: HostProblems;
-  readonly repairs: Repairs;
+  readonly repairs: PromptRepairs;
   /** Whether containers of this host use larger TCP segments with each other. */
   readonly localSegments: boolean;
   readonly #pins: Pins;
@@ -149,7 +148,7 @@ export class Datapath {
     const onDevice = (): void => this.updateNetworks();
     this.overlay = new Overlay({ netlink, object, ipcache, enforcement: this.enforcement, onDevice });
     this.#pins = new Pins(this.object, options);
-    this.repairs = new Repairs(supervisor);
+    this.repairs = new PromptRepairs(supervisor);
     const problems = (this.problems = new HostProblems(log));
     const host = new HostDevice({ netlink, subnets, mesh, nodeAddresses, problems, tunnel });
     this.#hostDevice = host;
@@ -448,8 +447,8 @@ export class Datapath {
       () => true,
       () => false,
     );
-    const add = (name: string, part: Pick<Part, 'faults'>, repair: Part['repair']): Repair =>
-      repairs.add({ name, faults: () => part.faults(), repair, followsHost: part !== overlay });
+    const add = (name: string, part: { faults(): string[] }, repair: () => void | Promise<void>): Repair =>
+      repairs.add({ name, differences: () => part.faults(), repair, followsHost: part !== overlay });
     add('repair devices, routes and addresses', endpoints, () => {
       this.#setUpHost();
       return endpoints.repair();

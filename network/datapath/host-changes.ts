@@ -1,5 +1,5 @@
 /**
- * Watches the host's network interfaces, addresses and routes, and starts the datapath's repairs (repairs.ts) shortly
+ * Watches the host's network interfaces, addresses and routes, and starts the datapath's `PromptRepairs` shortly
  * after they have changed. Another program, such as a network manager, may have deleted something that weir needs.
  */
 import type { Netlink } from '../../base/kernel/index.ts';

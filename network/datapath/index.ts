@@ -26,7 +26,6 @@ export { Claims } from './policy/claims.ts';
 export { changeEach, ContainerInterfaces } from './policy/container-interfaces.ts';
 export type { NodeAddress } from './policy/ipcache.ts';
 export { MapComparison } from './map-comparison.ts';
-export { type Repair, Repairs } from './repairs.ts';
 export { ConnectorDevice } from './proxy/connector-device.ts';
 export { RequestRedirect } from './proxy/request-redirect.ts';
 export { DnsRedirect } from './proxy/dns-redirect.ts';

@@ -1,16 +1,14 @@
 /**
  * Keeps weir's BPF maps and socket programs in the kernel while no agent runs. That needs a pin, a file in the BPF file
- * system, for each of them. Another program may delete these files, so repairs.ts regularly calls `faults` and
- * `repair`.
+ * system, for each of them. Another program may delete these files, so `Pins` is a comparison (base/core/drift.ts).
  *
  * The socket programs let the host's own processes reach published ports, as with `curl localhost:8080`. This file also
  * attaches them to the control group. The attachment is a BPF link, which detaches its program when it loses its pin.
  */
-import { describeError, type Log } from '../../base/core/index.ts';
+import { type PromptComparison, describeError, type Log } from '../../base/core/index.ts';
 import { attachSockets, type DatapathObject, lacksSocketPrograms } from '../../bpf/index.ts';
-import type { Part } from './repairs.ts';
 
-export class Pins implements Part {
+export class Pins implements PromptComparison {
   readonly name = 'pin the maps and the programs for sockets';
   /** Why the programs for sockets are not attached. */
   socketsRefused: string | undefined;
@@ -39,7 +37,7 @@ export class Pins implements Part {
     }
   }
 
-  faults(): string[] {
+  differences(): string[] {
     const { bpffs } = this.#options;
     const isDetached = this.socketsRefused === undefined && lacksSocketPrograms(bpffs);
     return [

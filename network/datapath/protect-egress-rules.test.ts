@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Listeners, silentLog } from '../../base/core/index.ts';
+import { type PromptComparison, Listeners, silentLog } from '../../base/core/index.ts';
 import type { Datapath } from './datapath.ts';
 import type { Endpoint, Owner } from './endpoint/endpoint.ts';
 import type { ChecksumGuard } from './policy/checksum-guard.ts';
 import type { ContainerInterfaces } from './policy/container-interfaces.ts';
 import { committed, parsed } from './policy/enforcement.test-support.ts';
 import { protectEgressRules } from './protect-egress-rules.ts';
-import type { Part } from './repairs.ts';
 import { HostProblems } from './uplink/host-problems.ts';
 
 const [RESTRICTED, OPEN] = [300, 301];
@@ -41,14 +40,14 @@ function setUp(
   identities.forEach(add);
   const [guard, problems] = [new FakeGuard(), new HostProblems(silentLog)];
   guard.devices = guarded;
-  const [parts, offloaded] = [[] as Part[], [] as number[]];
+  const [parts, offloaded] = [[] as PromptComparison[], [] as number[]];
   const events = { onRemoving: new Listeners(), onActivated: new Listeners<[], Promise<void>>() };
   const list = t.mock.fn(() => endpoints);
   const withIdentity = (wanted: number[]): Endpoint[] =>
     endpoints.filter(({ owner }) => owner !== undefined && wanted.includes(owner.identity));
   const datapath: object = {
     ...{ enforcement, problems, ...events },
-    ...{ endpoints: { list, withIdentity }, repairs: { add: (part: Part) => parts.push(part) } },
+    ...{ endpoints: { list, withIdentity }, repairs: { add: (part: PromptComparison) => parts.push(part) } },
   };
   const restoreOffload = ({ ifindex }: Endpoint): void => {
     if (stuck.has(ifindex)) throw new Error(`stuck ${ifindex}`);
@@ -97,7 +96,7 @@ test('a broken guard keeps only new containers with egress rules from starting, 
   const { guard, problems, parts, activate } = setUp(t, [RESTRICTED]);
   Object.assign(guard, { isBroken: true, devices: [] });
   await activate(OPEN);
-  assert.deepEqual([problems.list(), parts[0]?.faults()], [[`${PROBLEM}: broken`], ['broken']]);
+  assert.deepEqual([problems.list(), parts[0]?.differences()], [[`${PROBLEM}: broken`], ['broken']]);
   guard.devices = [3];
   await assert.rejects(activate(RESTRICTED, RESTRICTED), /broken/);
   await activate(OPEN);

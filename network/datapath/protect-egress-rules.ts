@@ -48,7 +48,7 @@ export function protectEgressRules(
   });
   repairs.add({
     name: 'repair the device that completes checksums',
-    faults: () => checksumGuard.faults(),
+    differences: () => checksumGuard.faults(),
     repair: () => {
       checksumGuard.repair();
       update();

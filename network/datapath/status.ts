@@ -30,7 +30,7 @@ export function datapathChecks(datapath: Datapath, enlargedMaps: readonly Sizabl
 function programs(datapath: Datapath): api.Component {
   const { generation, size, capacity } = datapath.policyMap;
   const warnings = datapath.problems.list();
-  const faults = [...datapath.repairs.faults(), ...datapath.divertedRoutes()];
+  const faults = [...datapath.repairs.differences(), ...datapath.divertedRoutes()];
   if (size > capacity * POLICY_NEARLY_FULL) warnings.push(`policy uses ${size} of ${capacity} entries`);
   const details = { generation, policyEntries: size, policyCapacity: capacity };
   if (faults.length > 0) return { state: 'failure', message: [...faults, ...warnings].join('; '), details };

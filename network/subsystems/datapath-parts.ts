@@ -39,7 +39,7 @@ export const redirectSubsystem = defineSubsystem({
     const restore = (): void => {
       datapath.repairs.add({
         name: 'repair the device to the proxies',
-        faults: () => redirect.faults(),
+        differences: () => redirect.faults(),
         repair: () => redirect.repair(),
         followsHost: true,
       });

@@ -100,8 +100,8 @@ test('deleted pins and a detached program for sockets are repaired', async (cont
     [() => rmSync(pins, { recursive: true }), /maps are no longer pinned/],
   ] as const) {
     await change();
-    assert.match(datapath.repairs.faults().join(), fault);
-    await rig.until('the pins are back', () => datapath.repairs.faults().length === 0);
+    assert.match(datapath.repairs.differences().join(), fault);
+    await rig.until('the pins are back', () => datapath.repairs.differences().length === 0);
     assert.equal(datapath.socketsRefused, undefined);
   }
   const pinned = BpfMap.openPinned(join(pins, 'maps', 'weir_config'))!;

@@ -35,7 +35,7 @@ test('the tunnel starts when its UDP port is free; until then, the status shows 
     const message = await failure();
     assert.match(message, new RegExp(`because device ${name} has the UDP port 8472 that weir-vxlan needs`));
     sh(/`(.*)`/.exec(message)![1]!);
-    await rig.until('the tunnel is open', () => datapath.repairs.faults().length === 0);
+    await rig.until('the tunnel is open', () => datapath.repairs.differences().length === 0);
     assert.match(sh('ip link show weir-vxlan'), /,UP/);
     await datapath.overlay.shut();
   }
@@ -44,7 +44,7 @@ test('the tunnel starts when its UDP port is free; until then, the status shows 
   await datapath.overlay.open();
   assert.match(await failure(), /another program has the UDP port 8472 .* `ss -ulpn sport = :8472`/);
   await once(socket.close(), 'close');
-  await rig.until('the tunnel is open', () => datapath.repairs.faults().length === 0);
+  await rig.until('the tunnel is open', () => datapath.repairs.differences().length === 0);
 });
 
 test('the status names a routing rule that takes the subnet of containers, and its advice works', async () => {

@@ -31,6 +31,7 @@ import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import {
+  type Repair,
   addressFromNumber,
   addressNumber,
   type api,
@@ -45,7 +46,7 @@ import {
   type Supervisor,
   type Task,
 } from '../../../base/core/index.ts';
-import { ConnectorDevice, type Datapath, type Repair } from '../../../network/datapath/index.ts';
+import { ConnectorDevice, type Datapath } from '../../../network/datapath/index.ts';
 import { proxyComparisons } from '../comparisons.ts';
 import type { RequestRecord } from '../engine.ts';
 import { readRecords } from '../process-record.ts';
@@ -111,10 +112,10 @@ export class UpstreamProxy {
   /** Starts the connector. Call it after the endpoints are restored. A failure is retried, and shown in the status. */
   async start(): Promise<void> {
     const { datapath, supervisor } = this.#options;
-    const [faults, repair] = [() => this.#device.faults(), () => this.#device.repair()];
+    const [differences, repair] = [() => this.#device.faults(), () => this.#device.repair()];
     await repair().catch(() => undefined);
-    this.#repair = datapath.repairs.add({ name: 'route to the upstream proxy', faults, repair });
-    if (faults().length > 0) this.#repair.request();
+    this.#repair = datapath.repairs.add({ name: 'route to the upstream proxy', differences, repair });
+    if (differences().length > 0) this.#repair.request();
     this.#task = supervisor.start({
       name: 'update the connector to the upstream proxy',
       everyMs: CHECK_MS,
