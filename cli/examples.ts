@@ -58,6 +58,9 @@ export const EXAMPLES: readonly Example[] = [
   ['weir top --since 7d --project shop', 'show the clients and servers of the project shop in the last week'],
   ['weir notify test', 'send a test message to each webhook'],
   ['weir cluster init --encrypt', 'create a cluster whose hosts encrypt the traffic of containers'],
+  ['weir help firewalls#ufw', 'show one section of a page'],
+  ['weir help PORT_IN_USE', 'explain an error code'],
+  ['weir schema policy', 'print the schema of policy files'],
 ];
 
 /** Returns the examples of a command and its subcommands. `path` is the start of their lines, as in `weir policy`. */
@@ -87,6 +90,6 @@ export function addOverviewExamples(program: Command, heading: string): void {
   const examples = commands.flatMap((command) => examplesOf(`weir ${command.name()}`).slice(0, 1));
   program.addHelpText(
     'after',
-    `${section(examples)}\n\nRun weir COMMAND --help for the options of a command.`,
+    `${section(examples)}\n\nRun weir COMMAND --help for the options of a command, and weir help topics for the manual.`,
   );
 }

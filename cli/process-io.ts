@@ -18,6 +18,10 @@ function stdout(): NodeJS.WriteStream {
   return process.stdout;
 }
 
+function isTerminal(): boolean {
+  return stdout().isTTY && process.env['TERM'] !== 'dumb';
+}
+
 export function processIo(): Io {
   const interrupt = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => interrupt.abort());
@@ -27,8 +31,10 @@ export function processIo(): Io {
     env: process.env,
     readStdin,
     openStdin: () => process.stdin,
-    openScreen: () =>
-      stdout().isTTY && process.env['TERM'] !== 'dumb' ? openScreen(process.stdin, stdout()) : undefined,
+    openScreen: () => (isTerminal() ? openScreen(process.stdin, stdout()) : undefined),
+    // A serial console reports a size of 0.
+    terminalSize: () =>
+      isTerminal() ? { columns: stdout().columns || 80, rows: stdout().rows || 24 } : undefined,
     interrupted: interrupt.signal,
   };
 }

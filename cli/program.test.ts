@@ -37,7 +37,7 @@ for (const line of [
   'bpf policy get',
   'monitor -t agent',
   'monitor -t drop,l8',
-  'completion zsh',
+  'completion tcsh',
   '-H /x agent',
   '',
 ]) {

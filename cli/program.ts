@@ -22,6 +22,7 @@ import { addCni } from '../features/cni/cli.ts';
 import { addCut } from '../features/cut/cli.ts';
 import { addFirewall } from '../features/firewall/cli.ts';
 import { addFloating } from '../features/floating/cli.ts';
+import { addHelp, addSchema } from '../features/help/cli.ts';
 import { addKubernetes } from '../features/kubernetes/cli.ts';
 import { addMesh } from '../features/mesh/cli.ts';
 import { addNotify } from '../features/notify/cli.ts';
@@ -98,7 +99,7 @@ const GROUPS: Record<string, readonly ((program: Command, context: Context) => v
   'Traffic and containers:': [addTop, addMonitor, addMetrics, addEndpoint, addIdentity, addFqdn],
   'Several hosts and other runtimes:': [addCluster, addNode, addHealth, addMesh, addCni, addKubernetes],
   'Networks and services:': [addBridges, addService, addFloating, addInventory],
-  [ADMINISTRATION]: [addAgentCommands, addNotify, addVersion, addCompletion],
+  [ADMINISTRATION]: [addAgentCommands, addNotify, addVersion, addCompletion, addSchema, addHelp],
   'Debugging:': [addBugtool, addBpf, addKvstore],
 };
 
@@ -115,7 +116,6 @@ export function createProgram(context: Context): Command {
   }
   // `addInventory` adds `config` together with the commands for networks.
   groupNamed(program, 'config').helpGroup(ADMINISTRATION);
-  program.commandsGroup(ADMINISTRATION).helpCommand(true);
   addExamples(program);
   addOverviewExamples(program, COMMON);
   return program;

@@ -61,10 +61,13 @@ if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then systemctl daemon-reload || :
 %doc /usr/share/doc/weir
 %doc /usr/share/man/man1/weir.1.gz
 /usr/share/bash-completion/completions/weir
+/usr/share/weir
 # For other programs, which need not be installed. So this package owns their folders too.
 %dir /etc/fail2ban
 %dir /etc/fail2ban/action.d
 %config(noreplace) /etc/fail2ban/action.d/weir.conf
 /usr/lib/firewalld
+/usr/share/fish
+/usr/share/zsh
 /usr/libexec/netavark
 /usr/share/containers

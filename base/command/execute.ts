@@ -22,6 +22,14 @@ export function addHostOption(program: Command): Command {
   );
 }
 
+/** Returns the end of an error's line that leads to the explanation of its code; nothing if it has no code of weir. */
+function helpMark(error: unknown): string {
+  // Node's errors have codes too. A WeirError is recognized by a property, because its class would load the log.
+  const isOwn = error instanceof CommandError || (error instanceof Error && 'retryable' in error);
+  const code = isOwn && 'code' in error ? error.code : undefined;
+  return typeof code === 'string' && /^[A-Z][A-Z\d_]{2,}$/.test(code) ? ` [weir help ${code}]` : '';
+}
+
 /** Runs a command line and returns its exit code: 0 success, 1 failure or unhealthy agent, 2 wrong command line. */
 export async function execute(
   create: (context: Context) => Command,
@@ -35,7 +43,7 @@ export async function execute(
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : USAGE; // it has been printed
     const message = error instanceof Error ? error.message : String(error);
-    io.err(`weir: ${printable(message)}\n`);
+    io.err(`weir: ${printable(message)}${helpMark(error)}\n`);
     return error instanceof CommandError ? error.exitCode : FAILED;
   }
 }

@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream';
-import type { Screen } from './screen.ts';
+import type { Screen, Size } from './screen.ts';
 
 /** The parts of the process that commands use. Tests pass their own. */
 export interface Io {
@@ -11,6 +11,8 @@ export interface Io {
   openStdin(): Readable & { isTTY?: boolean };
   /** Switches the terminal to a full-screen view. Returns undefined if the output is not a terminal that can be redrawn. */
   openScreen?(): Screen | undefined;
+  /** Returns the size of the terminal; undefined if the output is not a terminal that can be redrawn. */
+  terminalSize?(): Size | undefined;
   /** Aborted when the user interrupts the command. */
   interrupted: AbortSignal;
 }

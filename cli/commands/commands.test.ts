@@ -81,7 +81,7 @@ test("prints the agent's error message on one line and exits with 1", async () =
   assert.deepEqual(await agent.weir('endpoint get 9'), {
     code: 1,
     out: '',
-    err: 'weir: no endpoint "9 [31m" (name it by number)\n',
+    err: 'weir: no endpoint "9 [31m" (name it by number) [weir help ENDPOINT_NOT_FOUND]\n',
   });
 });
 

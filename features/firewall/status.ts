@@ -19,7 +19,7 @@ import { COUNTING_CHAINS } from './table-content.ts';
 const MODE_NOTES = { enforce: '', audit: ': denied packets pass', off: ': all ports are open' } as const;
 
 const UNGUARDED =
-  'before Linux 5.12, `nft flush ruleset` opens the host until the rules are loaded again (docs/reference/host-firewall.md#after-a-flush)';
+  'before Linux 5.12, `nft flush ruleset` opens the host until the rules are loaded again (weir help reference/host-firewall#after-a-flush)';
 
 const NO_HOLDER =
   'no process holds the host firewall, so `nft flush ruleset` would open the host while the agent is stopped: install the program sleep, and restart the agent';

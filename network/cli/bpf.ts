@@ -98,7 +98,11 @@ function metricsTable(metrics: api.BpfMetric[]): string {
 
 function addPolicy(group: Command, context: Context): void {
   const policy = group.command('policy').description('the policy map');
-  const list = { operation: 'listBpfPolicy', description: 'list all entries', human: policyTable } as const;
+  const list = {
+    operation: 'listBpfPolicy',
+    description: 'list the policy entries of all endpoints',
+    human: policyTable,
+  } as const;
   addListCommand(policy.command('list'), context, list);
   withOutput(policy.command('get'))
     .description('list the entries of an endpoint')
@@ -112,36 +116,35 @@ function addPolicy(group: Command, context: Context): void {
 export function addBpf(program: Command, context: Context): void {
   const group = program.command('bpf').description('show the BPF maps of the datapath');
   const list = (name: string, what: string): Command => group.command(name).description(what).command('list');
-  const description = 'list all entries';
   addPolicy(group, context);
   addListCommand(list('ct', 'the connection tracking table'), context, {
     operation: 'listBpfConnections',
-    description,
+    description: 'list the tracked connections',
     human: connectionTable,
   });
   addListCommand(list('ipcache', 'the identities of addresses'), context, {
     operation: 'listBpfIpcache',
-    description,
+    description: 'list the addresses and ranges with their identities',
     human: ipcacheTable,
   });
   addListCommand(list('tunnel', 'the hosts of remote containers'), context, {
     operation: 'listBpfIpcache',
-    description,
+    description: 'list the addresses of remote containers with their hosts',
     human: tunnelTable,
   });
   addListCommand(list('endpoint', 'the endpoint table'), context, {
     operation: 'listBpfEndpoints',
-    description,
+    description: 'list the endpoints of this host as the datapath has them',
     human: endpointTable,
   });
   addListCommand(list('lb', 'the map of published ports'), context, {
     operation: 'listBpfServices',
-    description,
+    description: 'list the frontends of services and published ports with their backends',
     human: serviceTable,
   });
   addListCommand(list('metrics', 'the counters'), context, {
     operation: 'listBpfMetrics',
-    description,
+    description: 'list the counts of packets and bytes by reason and direction',
     human: metricsTable,
   });
 }

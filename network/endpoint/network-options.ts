@@ -216,7 +216,7 @@ export async function requireConditions(options: NetworkOptions, host: NetworkCo
   if (options.isSpanned !== true || host.isClustered === true) return;
   const next = options.isMesh === true ? ', then `weir mesh init`' : '';
   throw new UserError('NO_CLUSTER', `weir.span=${networkSpan(options)}: this host belongs to no cluster`, {
-    hint: `run \`weir cluster init\` or \`weir cluster join\`${next}, see docs/guides/cluster.md`,
+    hint: `run \`weir cluster init\` or \`weir cluster join\`${next}, see weir help guides/cluster`,
   });
 }
 

@@ -99,7 +99,7 @@ const OF_ADOPTION: Check[] = [
     kind: 'sctp',
     level: 'blocks',
     text: 'weir publishes no SCTP port of `ports`',
-    remedy: 'use the label weir.publish (docs/reference/services.md)',
+    remedy: 'use the label weir.publish (weir help services)',
     applies: (each) => bindingsOf(each).some(([port]) => port.endsWith('/sctp')),
   },
   {
@@ -120,8 +120,7 @@ const OF_ADOPTION: Check[] = [
     kind: 'router',
     level: 'note',
     text: 'with NET_ADMIN, it may route for others or hold a shared address, but weir drops packets from addresses other than its own',
-    remedy:
-      'give it the label weir.sources (docs/guides/routers.md); a VPN client that masquerades needs none',
+    remedy: 'give it the label weir.sources (weir help routers); a VPN client that masquerades needs none',
     applies: ({ HostConfig }) =>
       HostConfig.CapAdd?.some((name) => /^(CAP_)?(NET_ADMIN|ALL)$/i.test(name)) === true,
   },
@@ -275,8 +274,7 @@ function ofFirewall({ networks }: Move, rules: readonly api.BridgeRules[]): Find
   const affected = rules.filter(({ bridge }) => networks.some((network) => bridgeOf(network) === bridge));
   const byText = affected.map(({ chain, device, restricts }): [string, Finding] => {
     const text = `${chain} has rules for ${device}, which will no longer match`;
-    const remedy =
-      'add each for weir+ and the subnet too (docs/guides/firewalls.md#rules-for-dockers-bridges)';
+    const remedy = 'add each for weir+ and the subnet too (weir help firewalls#rules-for-dockers-bridges)';
     return [text, { kind: 'firewall', level: restricts ? 'opens' : 'note', text, remedy }];
   });
   return [...new Map(byText).values()];
@@ -311,7 +309,7 @@ export function innerRuleFindings(
           level: 'opens',
           text: `${rule} may drop traffic within ${Name}, which will no longer pass the host's firewall`,
           remedy:
-            'deploy the containers with weir.ingress labels that deny the same (docs/guides/rules.md), then pass --force',
+            'deploy the containers with weir.ingress labels that deny the same (weir help rules), then pass --force',
         }
       : {
           kind: 'firewall',

@@ -100,10 +100,7 @@ function translateOption([name, value]: [string, string]): [string, string][] {
   if (name.includes('.')) return [[name, value]];
   if (name === 'mtu') return [['com.docker.network.driver.mtu', value]];
   if (name === 'isolate' && ['1', 'true', 'strict'].includes(value)) return [['weir.isolation', 'network']];
-  throw unsupported(
-    `option ${name}=${value}`,
-    "use mtu, isolate=true, or weir's options (docs/reference/labels.md)",
-  );
+  throw unsupported(`option ${name}=${value}`, "use mtu, isolate=true, or weir's options (weir help labels)");
 }
 
 /**

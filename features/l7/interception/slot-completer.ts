@@ -122,7 +122,7 @@ export class SlotCompleter {
     const { reason, request } = record;
     if (reason !== UNTRUSTED || request.kind !== 'tls') return this.#hidden.hide(record);
     const hint = this.#signed.has(request.serverName)
-      ? `point the program to ${this.#sources.bundle}, as in docs/guides/https.md#trust`
+      ? `point the program to ${this.#sources.bundle}, see weir help https#trust`
       : 'it needs the authority of the secret in terminatingTLS';
     return this.#hidden.hide({ ...record, reason: `${reason}: ${hint}` });
   }

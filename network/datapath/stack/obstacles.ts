@@ -20,7 +20,6 @@ import { isOwnTable } from './marks.ts';
 /** firewalld's chains for the zone and the policy that the package installs. */
 const FIREWALLD_CHAINS = ['filter_FWD_weir', 'filter_FWD_policy_weir-forwarding'];
 const BRIDGES = ['br-+', 'docker0'];
-const GUIDE = 'docs/guides/firewalls.md';
 const PROTOCOLS: Record<number, string> = { [TCP]: 'tcp', [UDP]: 'udp', [SCTP]: 'sctp' };
 const IPTABLES_TABLES = ['filter', 'nat', 'mangle', 'raw', 'security'];
 
@@ -101,7 +100,7 @@ export function closedChains(
       ];
       if (lacking.length === 0) return [];
       return {
-        line: `${chainTitle(chain)} drops by default, and has no rule for packets ${lacking.join(' and ')} weir's containers: it needs the two of ${GUIDE}#nftables`,
+        line: `${chainTitle(chain)} drops by default, and has no rule for packets ${lacking.join(' and ')} weir's containers: it needs two rules (weir help firewalls#nftables)`,
         isOutage: lacking.includes('from') && !rulesFrom(chain, chains).some(mayAcceptContainers),
       };
     });
@@ -146,7 +145,7 @@ export function bridgeRules(chains: readonly Chain[], families: readonly Family[
     const [bridgeName, weirName] = [device, 'weir+'].map((name) =>
       isOfIptables(chain) ? name : `"${name.replace('+', '*')}"`,
     );
-    return `${chainTitle(chain)} has rules for ${bridgeName} that miss weir's containers: add each for ${weirName} too (${GUIDE}#rules-for-dockers-bridges)`;
+    return `${chainTitle(chain)} has rules for ${bridgeName} that miss weir's containers: add each for ${weirName} too (weir help firewalls#rules-for-dockers-bridges)`;
   });
 }
 

@@ -1,0 +1,100 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { refuse, withProgram } from '../../base/command/fake-agent.test-support.ts';
+import { run } from '../program.ts';
+
+const { runWeir, fakeAgent } = withProgram(run);
+const ESCAPE = '\u001b';
+
+async function help(...words: string[]): Promise<string> {
+  const { code, out, err } = await runWeir(['help', ...words]);
+  assert.deepEqual({ code, err }, { code: 0, err: '' });
+  return out;
+}
+
+for (const words of [[], ['status'], ['endpoint', 'list']])
+  test(`"weir help ${words.join(' ')}" prints the same as --help`, async () => {
+    assert.equal(await help(...words), (await runWeir([...words, '--help'])).out);
+  });
+
+test('the name of a command and of pages shows the command, and then names the pages', async () => {
+  const pages = '\nIn the manual: weir help guides/protect, weir help reference/protect\n';
+  assert.equal(await help('protect'), (await runWeir(['protect', '--help'])).out + pages);
+  assert.match(await help('guides/protect'), /^.+\n=+\n/);
+});
+
+test('a name of two pages shows the guide, and names the reference', async () => {
+  const guide = await help('guides/host-firewall');
+  assert.equal(await help('host-firewall'), `${guide}\nSee also: weir help reference/host-firewall\n`);
+});
+
+test('a section ends before the next one, and its path in docs/ finds it too', async () => {
+  const section = await help('firewalls#nftables');
+  assert.match(section, /^nftables\n-+\n/);
+  assert.equal(section.match(/^-+$/gm)?.length, 1);
+  assert.equal(await help('docs/guides/firewalls.md#nftables'), section);
+});
+
+test('explains an error code, also in brackets, and a drop reason by its name or number', async () => {
+  const error = await help('PORT_IN_USE');
+  assert.match(error, /^PORT_IN_USE\n-+\n\n\S/);
+  assert.equal(await help('[PORT_IN_USE]'), error);
+  const reason = await help('POLICY_DENIED');
+  assert.match(reason, /^Policy denied \(133\)\n[^]*\(weir help isolation\)/);
+  assert.equal(await help('133'), reason);
+});
+
+test('the list of topics names a page so that a command does not hide it', async () => {
+  const list = await help('topics');
+  for (const name of ['firewalls', 'guides/protect', 'reference/host-firewall', 'changelog'])
+    assert.match(list, new RegExp(`^  ${name} +\\S`, 'm'));
+});
+
+for (const [topic, hint] of [
+  ['firewals', /did you mean firewall or firewalls\?/],
+  ['PORT_IN_USED', /did you mean PORT_IN_USE\?/],
+  ['firewalls#nftable', /no section "nftable" \(did you mean firewalls#nftables\?/],
+  ['../../README', /weir help topics lists the pages/],
+] as const)
+  test(`weir help ${topic} fails with one line that says what to try`, async () => {
+    const { code, out, err } = await runWeir(['help', topic]);
+    assert.deepEqual({ code, out, lines: err.split('\n').length }, { code: 2, out: '', lines: 2 });
+    assert.match(err, hint);
+  });
+
+test('a terminal gets bold headings, unless NO_COLOR is set, and a pipe gets none', async () => {
+  const terminalSize = () => ({ columns: 80, rows: 50 });
+  const isBold = async (io: object) => (await runWeir(['help', 'BUG'], io)).out.includes(ESCAPE);
+  assert.ok(await isBold({ terminalSize }));
+  assert.ok(!(await isBold({ terminalSize, env: { NO_COLOR: '1' } })));
+  assert.ok(!(await isBold({})));
+});
+
+test('a text that is longer than the terminal goes to the pager, or to the output if there is none', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-pager-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, 'paged');
+  const shown = async (PAGER: string): Promise<string> =>
+    (await runWeir(['help', 'BUG'], { terminalSize: () => ({ columns: 81, rows: 2 }), env: { PAGER } })).out;
+  assert.equal(await shown(`(echo $LESSSECURE; /bin/cat) >${file}`), '');
+  assert.equal(readFileSync(file, 'utf8'), `1\n${await help('BUG')}`);
+  assert.equal(await shown(join(folder, 'missing')), await help('BUG'));
+});
+
+test('an error with a code ends with the command that explains it', async () => {
+  const error = { code: 'PORT_IN_USE', message: 'port 80 is in use', hint: 'choose another' };
+  await using agent = await fakeAgent({ 'GET /v1/endpoints': refuse(409, error) });
+  const { err } = await agent.weir('endpoint list');
+  assert.equal(err, 'weir: port 80 is in use (choose another) [weir help PORT_IN_USE]\n');
+});
+
+test('weir schema prints the schema of each kind of file', async () => {
+  const title = async (kind: string) =>
+    (JSON.parse((await runWeir(['schema', kind])).out) as { title: string }).title;
+  assert.match(await title('policy'), /policy file/);
+  assert.match(await title('settings'), /settings/);
+  assert.equal((await runWeir(['schema', '../README'])).code, 2);
+});
