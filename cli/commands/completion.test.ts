@@ -108,6 +108,10 @@ test("bash's script replaces only the part of a word after =", async () => {
   const { out: script } = await runWeir(['completion', 'bash']);
   const call = `COMP_LINE='weir observe --project=s --follow' COMP_POINT=24; _weir "$0" s; echo "\${COMPREPLY[@]}"`;
   const env = { PATH: process.env['PATH'], WEIR_SOCK: agent.socket };
-  const output = await promisify(execFile)('bash', ['--norc', '-c', script + call, installedPath('bin/weir')], { env });
+  const output = await promisify(execFile)(
+    'bash',
+    ['--norc', '-c', script + call, installedPath('bin/weir')],
+    { env },
+  );
   assert.deepEqual({ ...output }, { stdout: 'shop\n', stderr: '' });
 });

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { refuse, withProgram } from '../../base/command/fake-agent.test-support.ts';
+import { installedPath } from '../../base/core/index.ts';
 import { run } from '../program.ts';
 
 const { runWeir, fakeAgent } = withProgram(run);
@@ -97,4 +99,19 @@ test('weir schema prints the schema of each kind of file', async () => {
   assert.match(await title('policy'), /policy file/);
   assert.match(await title('settings'), /settings/);
   assert.equal((await runWeir(['schema', '../README'])).code, 2);
+});
+
+test('the gate refuses a citation that an installed host cannot follow', (t) => {
+  const cwd = mkdtempSync(join(tmpdir(), 'weir-citations-'));
+  t.after(() => rmSync(cwd, { recursive: true }));
+  const right = ['weir help firewalls#ufw', 'weir help status', 'weir help BUG'];
+  const wrong = ['weir help firewalls#none', 'weir help none', 'docs/install.md'];
+  writeFileSync(join(cwd, 'a.ts'), `// see docs/tutorial.md\n${JSON.stringify([...right, ...wrong])}`);
+  const check = installedPath('scripts/gate.d/check-citations');
+  const { status, stderr } = spawnSync(process.execPath, [check], { cwd, encoding: 'utf8' });
+  const named = stderr
+    .trim()
+    .split('\n')
+    .map((line) => wrong.find((each) => line.includes(each)));
+  assert.deepEqual({ status, named }, { status: 1, named: wrong });
 });

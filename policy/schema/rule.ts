@@ -89,6 +89,8 @@ const headerMatch = object(
 const header: Schema = {
   type: ['string', 'object'],
   additionalProperties: TEXT_OR_NUMBER,
+  // These keys show that the user has meant headerMatches.
+  propertyNames: { not: anyCase(['name', 'value', 'regex']) },
   minProperties: 1,
   maxProperties: 1,
 };
