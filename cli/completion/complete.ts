@@ -11,13 +11,14 @@
 import { Argument, type Command, Option } from 'commander';
 import { Client, DEFAULT_HOST, type Io, printable } from '../../base/command/index.ts';
 import { readSchema } from '../../features/help/cli.ts';
-import { findValues } from './values.ts';
+import { findValues, type Request } from './values.ts';
 
 /** A candidate has only characters that no shell interprets. Names come from labels, which can contain any text. */
 const PLAIN_WORD = /^[\w@-][\w@%+=:,./#-]*$/;
 const FILE_PLACEHOLDER = /[<[](files?|path|folder|source|more)\b/;
 
 type Candidate = readonly [value: string, description?: string];
+type Offer = Candidate[] | 'files';
 
 /** What the words before the last one have selected. */
 interface Position {
@@ -39,7 +40,7 @@ export async function complete(program: Command, env: Io['env'], line: string): 
   // Variables can be assigned before the name of the program.
   for (const each of words.slice(words.findIndex((text) => !/^\w+=/.test(text)) + 1)) advance(position, each);
   const client = (): Client => new Client((position.host ?? env['WEIR_SOCK']) || DEFAULT_HOST);
-  const found = await candidates(position, word, client);
+  const found = await candidates(position, { start: word, client });
   const offered = new Map(
     (found === 'files' ? [] : found)
       .filter(([value]) => value.startsWith(word) && PLAIN_WORD.test(value))
@@ -62,28 +63,32 @@ function splitWords(line: string): string[] {
 }
 
 function advance(position: Position, word: string): void {
-  const { command, option, operands } = position;
+  const { option } = position;
   if (position.isAfterDashes) return;
   if (option !== undefined && takes(position, word)) {
     if (option.long === '--host') position.host = word;
-    Object.assign(position, { option: option.variadic ? option : undefined, hasValue: true });
-  } else if (word === '--') {
-    position.isAfterDashes = true;
-  } else if (word.startsWith('-')) {
-    const [flag = '', value] = word.split(/=(.*)/s);
-    const named = findOption(command, flag);
-    Object.assign(position, {
-      option: named?.required || named?.optional ? named : undefined,
-      hasValue: false,
-    });
-    if (value !== undefined && position.option !== undefined) advance(position, value);
-  } else {
-    const below = command.commands.find((each) => [each.name(), ...each.aliases()].includes(word));
-    if (below === undefined || operands.length > 0) {
-      position.command = defaultOf(command);
-      operands.push(word);
-    } else position.command = below;
-  }
+    position.option = option.variadic ? option : undefined;
+    position.hasValue = true;
+  } else if (word === '--') position.isAfterDashes = true;
+  else if (word.startsWith('-')) passOption(position, word);
+  else passOperand(position, word);
+}
+
+function passOption(position: Position, word: string): void {
+  const [flag = '', value] = word.split(/=(.*)/s);
+  const option = findOption(position.command, flag);
+  position.option = option?.required || option?.optional ? option : undefined;
+  position.hasValue = false;
+  if (value !== undefined && position.option !== undefined) advance(position, value);
+}
+
+/** Takes the word as a subcommand, or else as an argument. */
+function passOperand(position: Position, word: string): void {
+  const { command, operands } = position;
+  const below = command.commands.find((each) => [each.name(), ...each.aliases()].includes(word));
+  const isSubcommand = below !== undefined && operands.length === 0;
+  position.command = isSubcommand ? below : defaultOf(command);
+  if (!isSubcommand) operands.push(word);
 }
 
 /** Whether the word is a value of the pending option, and not the next option. */
@@ -133,35 +138,37 @@ function subcommandsOf(command: Command): Candidate[] {
     .map((each) => [each.name(), each.description()]);
 }
 
-async function candidates(
-  position: Position,
-  word: string,
-  client: () => Client,
-): Promise<Candidate[] | 'files'> {
-  const { command, option, operands } = position;
-  const valuesOf = async (target: Option | Argument, prefix = ''): Promise<Candidate[] | 'files'> => {
-    const isArgument = target instanceof Argument;
-    const name = isArgument ? `<${target.name()}>` : target.long;
-    const request = { client, start: word.slice(prefix.length) };
-    const values = target.argChoices ?? (await findValues(`${pathOf(defaultOf(command))} ${name}`, request));
-    if (values !== undefined) return values.map((value) => [prefix + value]);
-    return FILE_PLACEHOLDER.test(isArgument ? `<${target.name()}>` : target.flags) ? 'files' : [];
-  };
+async function candidates(position: Position, request: Request): Promise<Offer> {
+  const { command, option } = position;
+  const word = request.start;
   if (position.isAfterDashes) return 'files';
-  if (option !== undefined && takes(position, word)) return valuesOf(option);
+  if (option !== undefined && takes(position, word)) return valuesOf(command, option, request);
+  if (!word.startsWith('-')) return operandCandidates(position, request);
   const flag = /^(--[^=]+)=/.exec(word)?.[1];
-  if (flag !== undefined) {
-    const named = findOption(command, flag);
-    return named === undefined ? [] : valuesOf(named, `${flag}=`);
-  }
-  if (word.startsWith('-')) return optionsOf(command).map((each) => [each.long ?? '', each.description]);
+  if (flag === undefined) return optionsOf(command).map((each) => [each.long ?? '', each.description]);
+  const named = findOption(command, flag);
+  const start = word.slice(flag.length + 1);
+  const values = named === undefined ? [] : await valuesOf(command, named, { ...request, start });
+  return values === 'files' ? values : values.map(([value]) => [`${flag}=${value}`]);
+}
+
+/** Returns the subcommands, and the values of the next argument. */
+async function operandCandidates({ command, operands }: Position, request: Request): Promise<Offer> {
   const isHelp = pathOf(command) === 'help';
   if (isHelp && operands.length > 0) return commandsAfterHelp(command, operands);
   const commands = operands.length > 0 ? [] : subcommandsOf(isHelp ? command.parent! : command);
   const all = defaultOf(command).registeredArguments;
   const argument = all[operands.length] ?? all.find(({ variadic }) => variadic);
-  const values = argument === undefined ? [] : await valuesOf(argument);
+  const values = argument === undefined ? [] : await valuesOf(command, argument, request);
   return values === 'files' ? values : [...commands, ...values];
+}
+
+async function valuesOf(command: Command, target: Option | Argument, request: Request): Promise<Offer> {
+  const isArgument = target instanceof Argument;
+  const name = isArgument ? `<${target.name()}>` : target.long;
+  const values = target.argChoices ?? (await findValues(`${pathOf(defaultOf(command))} ${name}`, request));
+  if (values !== undefined) return values.map((value) => [value]);
+  return FILE_PLACEHOLDER.test(isArgument ? `<${target.name()}>` : target.flags) ? 'files' : [];
 }
 
 /** Returns the subcommands of the command that `weir help` has got so far. */

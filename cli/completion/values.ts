@@ -11,7 +11,7 @@ import { SORTS } from '../../observe/cli/top/selection.ts';
 /** The shell is blocked while it waits for the agent. */
 const AGENT_TIMEOUT_MS = 1000;
 
-interface Request {
+export interface Request {
   /** What has been typed of the value. */
   start: string;
   client: () => Client;

@@ -58,8 +58,8 @@ export function hasAny(...names: string[]): Schema {
 
 /** Chooses the schema of the first condition that holds. Unlike `anyOf`, an editor then reports only that one's errors. */
 export function choose(cases: [condition: Schema, schema: Schema][], otherwise: Schema): Schema {
-  // oxlint-disable-next-line unicorn/no-thenable -- a keyword of JSON schema
   return cases.reduceRight(
+    // oxlint-disable-next-line unicorn/no-thenable -- a keyword of JSON schema
     (rest, [condition, schema]) => ({ if: condition, then: schema, else: rest }),
     otherwise,
   );
