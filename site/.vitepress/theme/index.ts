@@ -1,0 +1,4 @@
+/** VitePress's own theme with the reader's fonts, and the changes of style.css. */
+import './style.css';
+
+export { default } from 'vitepress/theme-without-fonts';
