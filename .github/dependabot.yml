@@ -1,4 +1,4 @@
-# Proposes updates. It waits a week after a release, because most hijacked releases are withdrawn by then. A major version
+# Proposes updates. It waits a week after a release, so that a hijacked one can be withdrawn before that. A major version
 # of a package outside site/ gets a pull request of its own. An update of a package needs its row in
 # docs/design/dependencies.md changed too, or the gate fails.
 version: 2

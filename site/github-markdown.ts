@@ -25,7 +25,8 @@ function rewriteLinks(markdown: MarkdownRenderer, sources: string | undefined): 
     const links = tokens.flatMap(({ children }) => children ?? []).filter(({ type }) => type === 'link_open');
     for (const link of links) {
       const address = resolveLink(relative(ROOT, realPath), link.attrGet('href') ?? '', sources);
-      link.attrs = address === undefined ? [['class', 'source']] : [['href', address]];
+      if (address === undefined) link.attrs = [['class', 'source']];
+      else link.attrSet('href', address);
     }
   });
 }

@@ -34,7 +34,7 @@ jobs:
         run: npm ci --ignore-scripts && npm run build
       - uses: actions/upload-pages-artifact@fc324d3547104276b827a68afc52ff2a11cc49c9 # v5.0.0
         with:
-          path: site/dist
+          path: site/.vitepress/dist
 
   publish:
     if: github.ref == format('refs/heads/{0}', github.event.repository.default_branch)

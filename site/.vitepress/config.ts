@@ -1,5 +1,5 @@
 /**
- * Builds the manual as a site into site/dist: `npm ci && npm run build` in site/. SITE_URL is the address at which it
+ * Builds the manual as a site into site/.vitepress/dist: `npm ci && npm run build` in site/. SITE_URL is where it
  * will be served. SITE_SOURCES is the address of the repository's files, such as https://github.com/OWNER/weir/blob/main;
  * without it, links to source files are plain text.
  */
@@ -34,7 +34,7 @@ const search: DefaultTheme.LocalSearchOptions = {
       // Most readers ask how to use weir today, not how it is built or what it was. The short headings of error codes
       // would come first for each of their words.
       boostDocument: (id, term) => {
-        if (id.includes('/errors.html')) return id.endsWith(`#${term}`) ? 0.6 : 0.3;
+        if (id.includes('/errors.html')) return id.endsWith(`#${term}`) ? 2 : 0.3;
         return /CHANGELOG|CONTRIBUTING|ARCHITECTURE|upgrading|\/design\/|\/maps\./.test(id) ? 0.4 : 1;
       },
     },
@@ -61,7 +61,6 @@ export default defineConfig({
     .filter((name) => name !== 'docs' && !PAGES.includes(name))
     .flatMap((name) => [name, `${name}/**`]),
   rewrites: routedName,
-  outDir: 'dist',
   cacheDir: 'node_modules/.cache',
   // findDeadLinks checks more, and accepts the examples with localhost.
   ignoreDeadLinks: true,
