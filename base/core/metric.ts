@@ -5,7 +5,7 @@
 
 export type Labels = Record<string, string>;
 
-/** A metric, in the shape of prom-client's JSON. */
+/** A metric, in the shape of the JSON of Prometheus' client. */
 export interface Metric {
   name: string;
   help: string;

@@ -3,7 +3,7 @@
  * /metrics.
  */
 import { setImmediate } from 'node:timers/promises';
-import type { Counter } from 'prom-client';
+import type { Counter } from '@prometheus-io/client';
 import type { api, Metric } from '../../base/core/index.ts';
 
 /** After formatting a metric with more values than this, the agent yields to the event loop. */
@@ -18,9 +18,9 @@ export function listSamples(metrics: readonly Metric[]): api.MetricSample[] {
     );
 }
 
-/** Returns the text format of Prometheus. The first call loads prom-client. */
+/** Returns the text format of Prometheus. The first call loads its library. */
 export async function formatExposition(metrics: readonly Metric[]): Promise<{ type: string; text: string }> {
-  const { default: client } = await import('prom-client');
+  const { default: client } = await import('@prometheus-io/client');
   const registry = new client.Registry();
   const texts: string[] = [];
   for (const metric of metrics) {

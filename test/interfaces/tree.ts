@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
-const SKIPPED = /^(node_modules|dist|coverage|test|bench|examples)$|(^|\/)\.|\.test(-support)?\./;
+const SKIPPED = /^(node_modules|dist|coverage|test|bench|examples|site)$|(^|\/)\.|\.test(-support)?\./;
 
 function listFiles(folder: string): string[] {
   return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
