@@ -1,7 +1,6 @@
 /**
- * The agent is weir's daemon on each host, and this file starts and stops it for `weir agent`. It consists of
- * subsystems (features.ts lists them), such as the datapath, which is weir's BPF programs and maps in the kernel, or
- * the plugin socket, on which dockerd calls weir as its network driver.
+ * This file starts and stops the agent, for `weir agent`. The agent consists of subsystems (features.ts lists them),
+ * such as the datapath or the plugin socket, on which dockerd calls weir as its network driver.
  *
  * The agent restores its state and enforces policy before dockerd can connect to the plugin socket. It never waits for
  * Docker.

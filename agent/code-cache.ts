@@ -1,6 +1,6 @@
 /**
- * Shortens a restart of the agent, weir's daemon, by saving the code that V8 has compiled for its JavaScript, and
- * reusing it at the next start.
+ * Shortens a restart of the agent by saving the code that V8 has compiled for its JavaScript, and reusing it at the
+ * next start.
  *
  * The compile cache of Node.js is not enough: it has only the top level of each module, so V8 would still compile each
  * function at its first call. Instead, the agent is bundled into one script, and `CachedScript` saves that script's

@@ -1,7 +1,7 @@
 /**
- * Lists what the agent consists of. A feature, such as the host firewall, bundles subsystems and the clean-up for `weir
- * cleanup`. A subsystem is a part that the agent starts and stops (lifecycle.ts). This file also defines the three
- * subsystems that belong to no feature: the API, the search for drift, and the release of free memory.
+ * Lists what the agent consists of. A feature, such as the host firewall, bundles subsystems and the clean-up for
+ * `weir cleanup`. This file also defines the three subsystems that belong to no feature: the API, the search for drift,
+ * and the release of free memory.
  */
 import { release } from 'node:os';
 import { COMPARE_MS, backgroundTasks, listenOnSocket, readBuild } from '../base/core/index.ts';

@@ -1,7 +1,7 @@
 /**
- * Entry point of `weir agent`, the daemon on each host. It tunes V8 for less memory and CPU time, and then runs the
- * agent, which is bundled into one script (run.ts). To start faster, it reuses the code that V8 has compiled for that
- * script at an earlier start (code-cache.ts).
+ * Entry point of `weir agent`. It tunes V8 for less memory and CPU time, and then runs the agent, which is bundled into
+ * one script (run.ts). To start faster, it reuses the code that V8 has compiled for that script at an earlier start
+ * (code-cache.ts).
  */
 import { CachedScript, guessRunDir } from './code-cache.ts';
 import type * as Run from './run.ts';

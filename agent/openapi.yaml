@@ -1642,7 +1642,7 @@ components:
     Labels:
       name: labels
       in: query
-      description: Only items with this label; repeat it to require several labels.
+      description: Only those with this label; repeat it to require several labels.
       schema:
         {
           type: array,
@@ -1779,7 +1779,7 @@ components:
         application/json:
           schema: { type: array, items: { $ref: '#/components/schemas/ObservedTime' } }
     HostSuggestion:
-      description: The suggestion for this host; `ingress` has the items for `weir firewall set`
+      description: The suggestion for this host; `ingress` has the entries for `weir firewall set`
       content:
         application/json:
           schema: { $ref: '#/components/schemas/PolicySuggestion' }
@@ -1915,7 +1915,7 @@ components:
         entries: { type: integer, description: Size of the list afterwards }
         domains:
           { type: integer, description: 'Domains and exceptions afterwards, if the change contains any' }
-        skipped: { type: integer, description: Items in files of domains that weir cannot use }
+        skipped: { type: integer, description: Entries in files of domains that weir cannot use }
         added: { type: integer }
         removed: { type: integer }
         warnings: { type: array, items: { type: string } }
@@ -3314,8 +3314,8 @@ components:
         name: { type: string }
         isService: { type: boolean, description: Whether the name is that of a Compose or Swarm service }
         project: { type: string, description: Its Compose project or Swarm stack }
-        ingress: { type: array, items: { type: string }, description: Items for the label weir.ingress }
-        egress: { type: array, items: { type: string }, description: Items for the label weir.egress }
+        ingress: { type: array, items: { type: string }, description: Entries for the label weir.ingress }
+        egress: { type: array, items: { type: string }, description: Entries for the label weir.egress }
         notes:
           { type: array, items: { type: string }, description: Where it allows more or less than has worked }
         rule: { $ref: '#/components/schemas/Rule' }
@@ -3655,26 +3655,26 @@ components:
           {
             type: array,
             items: { type: string },
-            description: Items of weir.egress,
+            description: Entries of weir.egress,
             x-checks: { maxItems: 1000, items: { maxLength: 60000 } },
           }
         ingress:
           {
             type: array,
             items: { type: string },
-            description: Items of weir.ingress,
+            description: Entries of weir.ingress,
             x-checks: { maxItems: 1000, items: { maxLength: 60000 } },
           }
         deny:
           {
             type: array,
             items: { type: string },
-            description: Items of weir.egress-deny,
+            description: Entries of weir.egress-deny,
             x-checks: { maxItems: 1000, items: { maxLength: 60000 } },
           }
         ruleFiles:
           type: array
-          description: Further items of weir.egress, in the format of presets
+          description: Further entries of weir.egress, in the format of presets
           x-checks: { maxItems: 100 }
           items:
             type: object
@@ -3979,7 +3979,7 @@ components:
         source: { type: string, enum: [built-in, user] }
         path: { type: string, description: Its file }
         replacesBuiltIn: { type: boolean }
-        version: { type: string, description: Checksum of the items }
+        version: { type: string, description: Checksum of the entries }
         items: { type: array, items: { type: string }, description: Nested presets are expanded }
         containers: { type: array, items: { type: string }, description: Running containers that name it }
         problem: { type: string, description: Why it allows nothing }
@@ -4277,7 +4277,7 @@ components:
           {
             type: array,
             items: { type: string },
-            description: Items of weir.egress,
+            description: Entries of weir.egress,
             x-checks: { minItems: 1, maxItems: 200, items: { maxLength: 4096 } },
           }
         seconds:
@@ -4505,7 +4505,7 @@ components:
           description: For a denial without a rule, the entry that denies its name and port, or else the labels and network options that turn on default deny
         hint:
           type: string
-          description: The item of a label that was probably meant to allow a denied flow, and its right spelling
+          description: The entry of a label that was probably meant to allow a denied flow, and its right spelling
         policyLog: { type: string, description: 'The log value of the rule; absent if it has none' }
         encrypted:
           { type: boolean, description: 'True on an encrypted path to another host; absent otherwise' }

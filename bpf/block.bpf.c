@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * Enforces `weir block`, with which a user lists source addresses that must reach neither the host nor its containers.
- * These tc programs drop such packets before weir's other programs (the datapath) see them. Only hosts with a block
- * list load them.
+ * These tc programs drop such packets before the datapath sees them. Only hosts with a block list load them.
  *
  * Two cases need more than a lookup of the source address:
  * - A "relayed" client has connected to a published port of another host, which forwards its packets to a container

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * The entry points of the datapath: the eBPF programs that forward and filter the traffic of containers in place of
- * Docker's bridge. weir's daemon, the agent, attaches each to the tc hook that its comment names. A program parses a
- * packet, finds out who its source and destination are, asks policy for a verdict, and forwards the packet. All
- * containers share these programs; what differs between containers is in maps.
+ * Docker's bridge. The agent attaches each to the tc hook that its comment names. A program parses a packet, finds out
+ * who its source and destination are, asks policy for a verdict, and forwards the packet. All containers share these
+ * programs; what differs between containers is in maps.
  *
  * Names give the direction: `from_container` gets what a container sends, `to_container` what the host's network stack
- * sends to a container. An "uplink" is a device of the host that leads outside, and the "L7 proxy" enforces rules on
- * requests, such as HTTP paths.
+ * sends to a container.
  *
  * The fast path (lib/connection/fast.h) forwards packets of known connections, and returns FAST_MISS for all others.
  * These take the slow path, which keeps the state of the current packet in the per-CPU `context` (lib/context.h). Its

@@ -1,7 +1,7 @@
 /**
- * The type of the events from which the agent, weir's daemon, makes the flows of `weir observe`. Most come from the BPF
- * programs (the datapath), and describe a verdict, a drop or a forwarded packet. The agent creates some itself, so the
- * fields that only the programs know are optional.
+ * The type of the events from which the agent makes the flows of `weir observe`. Most come from the datapath, and
+ * describe a verdict, a drop or a forwarded packet. The agent creates some itself, so the fields that only the programs
+ * know are optional.
  */
 import type { Event as DatapathEvent } from './layout.gen.ts';
 

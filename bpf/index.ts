@@ -1,7 +1,6 @@
 /**
- * The entry of the package bpf/, through which the agent (weir's daemon) uses the "datapath": the eBPF programs,
- * written in C, that forward and filter the packets of containers. It exports their loader, typed access to their maps,
- * and the stream of their events. This package makes no policy decisions and does not know Docker.
+ * The entry of the package bpf/, through which the agent uses the datapath. It exports their loader, typed access to
+ * their maps, and the stream of their events. This package makes no policy decisions and does not know Docker.
  *
  * The TypeScript layouts of the maps are generated from the C types (BTF). Programs are replaced without a gap. Maps
  * and links are pinned, so traffic continues while the agent is stopped. Addresses in maps have 16 bytes, with IPv4

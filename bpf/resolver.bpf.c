@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * A container queries Docker's DNS server at 127.0.0.11, so its queries stay on its loopback device. The agent, weir's
- * daemon, must see them to enforce rules that allow DNS names, and to show names in flows. These programs run on that
- * loopback device. They pass the queries to the agent while it listens there, and otherwise copy Docker's answers to
- * the agent (lib/dns/resolver.h).
+ * A container queries Docker's DNS server at 127.0.0.11, so its queries stay on its loopback device. The agent must see
+ * them to enforce rules that allow DNS names, and to show names in flows. These programs run on that loopback device.
+ * They pass the queries to the agent while it listens there, and otherwise copy Docker's answers to the agent
+ * (lib/dns/resolver.h).
  *
  * A container gets the egress program and one of the four ingress programs. These differ in which queries they drop
  * while the agent is not running, so that no query bypasses the DNS rules. "The datapath" is weir's programs on the

@@ -1,9 +1,9 @@
 /**
- * The types through which the rest of the agent uses its cluster, a group of hosts that run weir and share one etcd
- * (the "shared store"). open-cluster.ts creates the `Cluster` when the agent starts.
+ * The types through which the rest of the agent uses its cluster. open-cluster.ts creates the `Cluster` when the agent
+ * starts.
  *
- * A "claim" is a key in etcd that reserves something for one host, so that no other host uses it: identity numbers, by
- * which policy knows sets of container labels, or a "slice", which is a block of a subnet's addresses.
+ * A "claim" is a key in etcd that reserves something for one host, so that no other host uses it: identity numbers or a
+ * slice.
  */
 import type { EtcdOptions, Store } from '../base/kvstore/index.ts';
 import type { Confirmations } from './nodes/confirmations.ts';

@@ -1,8 +1,8 @@
 /**
- * Registers the cluster code with the agent, weir's daemon. The agent is assembled from "subsystems": parts that it
- * opens at its start, and whose results other subsystems can list in `needs`. This file defines three:
+ * Registers the cluster code with the agent. The agent is assembled from subsystems, which list each other in `needs`.
+ * This file defines three:
  * - the connection to etcd, the store that the hosts of a cluster share;
- * - the settings of the "mesh", which is the set of other clusters that this one is connected with;
+ * - the settings of the mesh;
  * - remote calls to the agents of other hosts ("questions").
  *
  * It also has the API behind `weir kvstore`, and the step of `weir cleanup` that deletes this host's cluster files.

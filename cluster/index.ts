@@ -1,7 +1,7 @@
 /**
  * The public interface of cluster/, which joins several hosts that run weir into a cluster. The hosts communicate
- * through etcd, the "shared store". This package runs etcd, admits and evicts hosts, detects failed ones, and divides
- * addresses and identity numbers (by which policy knows containers) among them.
+ * through etcd. This package runs etcd, admits and evicts hosts, detects failed ones, and divides addresses and
+ * identity numbers (by which policy knows containers) among them.
  *
  * Guarantees: probes report a host that fails within three seconds. Names of hosts are unique. A host keeps the
  * addresses and numbers that it has reserved (claims/claims.ts), also while etcd is not reachable.

@@ -1,6 +1,6 @@
 /**
- * A "mesh" is a set of clusters that the user has connected with `weir mesh connect`. Each has its own address ranges
- * for containers. This file tracks these ranges for this host: this cluster's (`own`) and the others' (`foreign`).
+ * Each cluster of a mesh has its own address ranges for containers. This file tracks these ranges for this host: this
+ * cluster's (`own`) and the others' (`foreign`).
  *
  * After a cluster is disconnected, containers may still have connections to it. Their packets would leave by the
  * default route, unencrypted. So the range stays in `foreign` for an hour, and is blocked ("closed") during that time,

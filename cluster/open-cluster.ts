@@ -1,7 +1,6 @@
 /**
- * Connects the agent to its cluster when it starts. `openCluster` finds out how to reach etcd (the "shared store"),
- * starts this host's etcd server if it has one, and loads the host's ID and claims. A host that is in no cluster skips
- * all that.
+ * Connects the agent to its cluster when it starts. `openCluster` finds out how to reach the shared store, starts this
+ * host's etcd server if it has one, and loads the host's ID and claims. A host that is in no cluster skips all that.
  *
  * A "claim" is a key in etcd that reserves something for one host (cluster/claims/claims.ts): a block of a subnet's
  * addresses, or a block of identity numbers, by which policy knows sets of container labels. Every host needs a block

@@ -1,8 +1,7 @@
 /**
  * Every host of a cluster must know some facts about the others, for example which containers they run. This file
- * replicates such facts through etcd, the "shared store". A "record" is one JSON value under the key PREFIX/HOST/NAME.
- * Only that host writes it, and it remains while the host is switched off. "Node" means host, and the "local store" is
- * the one on this host's disk.
+ * replicates such facts through etcd. A "record" is one JSON value under the key PREFIX/HOST/NAME. Only that host
+ * writes it, and it remains while the host is switched off. The "local store" is the one on this host's disk.
  *
  * A host writes only the records that have changed, and watches those of the others. Two fallbacks cover an outage of
  * the shared store: the local store has a copy of the others' records for a restart, and a host can send its records

@@ -4,9 +4,6 @@
  * Each function returns a `Comparison`, a check that lists such
  * differences and may have a repair. The configuration comes from Docker's files, which cost far less to read than its
  * API.
- *
- * An "endpoint" is weir's state for one container on one network. A "guest" is a container that uses another
- * container's network namespace (network/endpoint/guests.ts).
  */
 import type { Comparison } from '../base/core/index.ts';
 import { byContainer, missingPorts, unenforcedRules } from '../network/endpoint/index.ts';

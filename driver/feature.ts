@@ -1,8 +1,7 @@
 /**
- * The entry point through which the agent loads its support for Docker. It lists the "subsystems", the parts that the
- * agent starts and stops, and the steps with which `weir cleanup` removes weir's socket and networks from Docker. It
- * also registers the API routes of `weir network create` and `delete`, because these create and remove networks in
- * Docker too.
+ * The entry point through which the agent loads its support for Docker. It lists the subsystems, and the steps with
+ * which `weir cleanup` removes weir's socket and networks from Docker. It also registers the API routes of
+ * `weir network create` and `delete`, because these create and remove networks in Docker too.
  */
 import { defineSubsystem, type Feature } from '../base/feature/index.ts';
 import {

@@ -2,7 +2,7 @@
  * When a container joins a network, weir needs its name and labels to apply policy, but dockerd's call Join has only
  * IDs and the path of a network namespace (a `sandbox`). This class finds the container, in Docker's files or with its
  * API, and also its DNS settings. It is Docker's implementation of `Runtime`, the interface through which
- * network/endpoint/ queries any container runtime. An "endpoint" is one container's connection to one network.
+ * network/endpoint/ queries any container runtime.
  */
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';

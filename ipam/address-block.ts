@@ -1,8 +1,7 @@
 /**
- * Chooses the addresses for the containers of one "pool", which is the addresses of one network and address family. A
- * container should keep its address across restarts, and an address should go to another container as late as possible.
- * So a released address is "quarantined": it is kept for its last container, its "owner". This class works in memory
- * only; address-book.ts stores the changes.
+ * Chooses the addresses for the containers of one pool. A container should keep its address across restarts, and an
+ * address should go to another container as late as possible. So a released address is "quarantined": it is kept for
+ * its last container, its "owner". This class works in memory only; address-book.ts stores the changes.
  *
  * A container gets its previous address back. Other requests get addresses that were never used, in ascending order,
  * and then quarantined addresses whose container no longer exists, the oldest release first. For example, `web` has

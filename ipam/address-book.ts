@@ -3,9 +3,9 @@
  * address is given out twice, and a stopped container still gets its previous address back. An allocation or release is
  * complete once the store on this host's disk has written it.
  *
- * A "pool" is the addresses of one network and address family. Its "block" (address-block.ts) chooses among them in
- * memory, and this file writes each change. To "hold" an address is to allocate it. Docker has two "address spaces",
- * `local` for this host and `global` for a swarm manager, and one address can be allocated in both.
+ * The "block" of a pool (address-block.ts) chooses among its addresses in memory, and this file writes each change. To
+ * "hold" an address is to allocate it. Docker has two "address spaces", `local` for this host and `global` for a swarm
+ * manager, and one address can be allocated in both.
  */
 import { BugError, type Cidr, cidrSize, type Clock, tryAddress, UserError } from '../base/core/index.ts';
 import type { Operation, Store } from '../base/kvstore/index.ts';

@@ -4,11 +4,11 @@
  * the network; the previous address of a stopped container; one that a container has configured with `--ip` but does
  * not use now; and the address of a service that can be released. Only then does the request fail.
  *
- * A "pool" is the addresses of one network and address family. A pool on one host grows by another subnet. If several
- * hosts use the subnet, each allocates only from its own blocks of it ("slices"), and grows by reserving another slice
- * in the cluster's etcd, if necessary of a further subnet. `Claims` are the facts about containers for one request: which one requests the address
- * (`claimant`), which ones exist, and their `--ip` addresses (`configured`). With `existing: NONE`, the addresses of
- * stopped containers count as free, and with `ANY`, the configured ones too.
+ * A pool on one host grows by another subnet. If several hosts use the subnet, each allocates only from its own slices,
+ * and grows by reserving another slice in the cluster's etcd, if necessary of a further subnet. `Claims` are the facts
+ * about containers for one request: which one requests the address (`claimant`), which ones exist, and their `--ip`
+ * addresses (`configured`). With `existing: NONE`, the addresses of stopped containers count as free, and with `ANY`,
+ * the configured ones too.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { UserError, cidrContains, parseAddress } from '../base/core/index.ts';

@@ -2,10 +2,8 @@
  * The types of weir's IP address management (IPAM, ipam.ts), which gives networks their subnets and containers their
  * addresses: its requests and responses, and what it needs from other parts of the agent.
  *
- * A "pool" is the addresses of one network and address family. The "cluster CIDR" (the setting `cluster-cidr`) is the
- * range from which a network without `--subnet` gets one. A "slice" is a block of addresses that belongs to one host,
- * in a subnet that several hosts use. A "mesh" is a set of connected clusters. A "mesh network" reaches across them,
- * and takes its subnet from a special range.
+ * The "cluster CIDR" (the setting `cluster-cidr`) is the range from which a network without `--subnet` gets one. A mesh
+ * network takes its subnet from a special range.
  */
 import type { Cidr, Clock } from '../base/core/index.ts';
 import type { Store } from '../base/kvstore/index.ts';

@@ -23,7 +23,7 @@ interface Cluster {
   family: 4 | 6;
   range: { cidr: string; subnetLength: number };
   /** Possible subnets of a network in order. It gets the first free one. */
-  slots: string[];
+  blocks: string[];
   subnets: { subnet: string; range: string }[];
 }
 
@@ -34,7 +34,7 @@ function clusterOf(family: 4 | 6, net: (name: number) => string): Cluster {
     family,
     range: { cidr: prefix(210, 0, 5), subnetLength: (family === 4 ? 32 : 128) - 3 },
     // The first four addresses contain the host's own; the last quarter is for smaller subnets.
-    slots: [
+    blocks: [
       ...[8, 16].map((host) => prefix(210, host, 3)),
       ...[4, 8, 12, 16, 20, 24, 28].map((host) => prefix(210, host, 2)),
     ],
@@ -57,7 +57,7 @@ type Step =
   | { act: 'free' | 'freeAgain'; held: number }
   | { act: 'remove'; container: number }
   | { act: 'wait'; seconds: number }
-  | { act: 'route'; slot: number }
+  | { act: 'route'; block: number }
   | { act: 'restart' };
 
 const index = fc.nat(30);
@@ -71,7 +71,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 10, arbitrary: fc.record({ act: act('free', 'freeAgain'), held: index }) },
   { weight: 2, arbitrary: fc.record({ act: act('remove'), container }) },
   { weight: 1, arbitrary: fc.record({ act: act('wait'), seconds: fc.integer({ min: -99, max: 99 }) }) },
-  { weight: 1, arbitrary: fc.record({ act: act('route'), slot: fc.nat(8) }) },
+  { weight: 1, arbitrary: fc.record({ act: act('route'), block: fc.nat(8) }) },
   { weight: 1, arbitrary: fc.record({ act: act('restart') }) },
 );
 
@@ -124,9 +124,9 @@ class Model {
     this.cluster = cluster;
   }
 
-  nextSlot(): string | undefined {
+  nextBlock(): string | undefined {
     const taken = [...this.pools.flatMap((pool) => pool.subnets), ...this.routed].map(parseCidr);
-    return this.cluster.slots.find((slot) => !taken.some((cidr) => cidrsOverlap(cidr, parseCidr(slot))));
+    return this.cluster.blocks.find((block) => !taken.some((cidr) => cidrsOverlap(cidr, parseCidr(block))));
   }
 
   free({ subnets, range }: ModelPool): string[] {
@@ -147,9 +147,9 @@ class Model {
     const unused = free.find((address) => !releases.some((release) => release.address === address));
     const unclaimed = releases.find(({ owner }) => owner === undefined || !this.existing.has(owner.id));
     const found = own?.address ?? unused ?? unclaimed?.address;
-    const slot = pool.grows ? this.nextSlot() : undefined;
-    if (found !== undefined || slot === undefined) return found ?? releases[0]?.address;
-    pool.subnets.push(slot);
+    const block = pool.grows ? this.nextBlock() : undefined;
+    if (found !== undefined || block === undefined) return found ?? releases[0]?.address;
+    pool.subnets.push(block);
     return this.next(pool, claimant);
   }
 
@@ -195,7 +195,7 @@ class ModelTest {
       store: this.#store,
       clock: this.clock,
       clusters: [this.cluster.range, other],
-      hostRoutes: () => [...this.model.routed].map((slot) => parseCidr(slot)),
+      hostRoutes: () => [...this.model.routed].map((block) => parseCidr(block)),
       claims: () =>
         Promise.resolve({
           ...(this.#claimant && { claimant: this.#claimant }),
@@ -216,7 +216,7 @@ class ModelTest {
     const { pools, held, gone, existing } = this.model;
     if (at.act === 'restart') await this.restart();
     else if (at.act === 'wait') this.clock.time += at.seconds * 1000;
-    else if (at.act === 'route') this.toggleRoute(this.cluster.slots[at.slot]!);
+    else if (at.act === 'route') this.toggleRoute(this.cluster.blocks[at.block]!);
     else if (at.act === 'remove') existing.delete(ownerOf(at.container).id);
     else if (at.act === 'pool') await this.openPool(at.which);
     else if (at.act === 'free') await this.free([...held.keys()][at.held % held.size]);
@@ -237,7 +237,7 @@ class ModelTest {
     const { subnet, range } = this.cluster.subnets[which]!;
     const owner = this.model.pools.find((pool) => subnet !== '' && pool.subnets[0] === subnet);
     const isUsed = [...this.model.held.values()].some(({ pool }) => pool === owner);
-    const slot = this.model.nextSlot();
+    const block = this.model.nextBlock();
     const request = this.ipam.requestPool({
       addressSpace: 'local',
       subnet,
@@ -245,16 +245,16 @@ class ModelTest {
       ipv6: this.cluster.family === 6,
     });
     if (isUsed) return assert.rejects(request, { code: 'POOL_OVERLAP' });
-    if (subnet === '' && slot === undefined) return assert.rejects(request, { code: 'POOLS_EXHAUSTED' });
+    if (subnet === '' && block === undefined) return assert.rejects(request, { code: 'POOLS_EXHAUSTED' });
     const { id, cidr } = await request;
-    assert.equal(cidr, subnet || slot);
+    assert.equal(cidr, subnet || block);
     this.model.pools = this.model.pools.filter((pool) => pool !== owner);
     this.model.pools.push({ id, subnets: [cidr], range, grows: subnet === '' });
   }
 
-  toggleRoute(slot: string): void {
+  toggleRoute(block: string): void {
     const { routed } = this.model;
-    if (!routed.delete(slot)) routed.add(slot);
+    if (!routed.delete(block)) routed.add(block);
   }
 
   async closePool(pool: ModelPool): Promise<void> {

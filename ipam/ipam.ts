@@ -3,13 +3,12 @@
  * network, and an address when it starts a container. weir's services (load balancers) get their virtual addresses here
  * too. Allocations are stored, and a container gets its previous address back when it restarts.
  *
- * A "pool" is the addresses of one network and address family. This class is the entry point: `PoolRegistry` keeps the
- * pools, `AddressBook` stores their addresses, and `Allocator` chooses among them. A pool is in one of Docker's two
- * address spaces: `local` for this host, or `global` for a swarm manager.
+ * This class is the entry point: `PoolRegistry` keeps the pools, `AddressBook` stores their addresses, and `Allocator`
+ * chooses among them. A pool is in one of Docker's two address spaces: `local` for this host, or `global` for a swarm
+ * manager.
  *
- * The "cluster CIDR" is the range from which networks without `--subnet` get one. A "slice" is a block of addresses
- * that belongs to one host, in a subnet that several hosts use. `claims` looks up which container requests an address,
- * and which containers exist.
+ * The "cluster CIDR" is the range from which networks without `--subnet` get one. `claims` looks up which container
+ * requests an address, and which containers exist.
  */
 import {
   addressBits,

@@ -1,8 +1,7 @@
 /**
- * Finds leaked addresses and "pools" (the subnets of networks): those that Docker no longer uses, but that are still
- * allocated in weir. That happens if a container or network is removed while the agent is not running, or if a release
- * fails, because Docker does not repeat it. Such allocations are marked as unconfirmed, and `Ipam.reconcile` later
- * compares them with Docker's.
+ * Finds leaked addresses and pools, which Docker no longer uses, but which are still allocated in weir. That happens if
+ * a container or network is removed while the agent is not running, or if a release fails, because Docker does not
+ * repeat it. Such allocations are marked as unconfirmed, and `Ipam.reconcile` later compares them with Docker's.
  */
 import type { AddressBook } from './address-book.ts';
 import type { InUse } from './contract.ts';

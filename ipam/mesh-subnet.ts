@@ -1,8 +1,8 @@
 /**
- * Users can connect several clusters into a "mesh". Containers on a "mesh network" then reach those of the other
- * clusters, so their addresses must be unique in the whole mesh. Each cluster therefore has its own address range for
- * such networks. This file picks a new mesh network's subnet from this cluster's range, and refuses any subnet that
- * overlaps another cluster's range. A "pool" is Docker's word for the subnet that it requests for a network.
+ * Users can connect several clusters into a mesh. Containers on a mesh network then reach those of the other clusters,
+ * so their addresses must be unique in the whole mesh. Each cluster therefore has its own address range for such
+ * networks. This file picks a new mesh network's subnet from this cluster's range, and refuses any subnet that overlaps
+ * another cluster's range.
  */
 import { cidrsOverlap, parseCidr, UserError } from '../base/core/index.ts';
 import type { Cidr, Family } from '../base/core/index.ts';

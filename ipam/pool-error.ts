@@ -1,7 +1,7 @@
 /**
- * Builds the errors that a user sees when a container cannot get an address: its "pool", the addresses of its network,
- * is full or unknown. If several hosts use the subnet, each has its own blocks of it ("slices"), so the message for a
- * full pool also names the hosts that have the other blocks.
+ * Builds the errors that a user sees when a container cannot get an address: its pool is full or unknown. If several
+ * hosts use the subnet, each has its own slices, so the message for a full pool also names the hosts that have the
+ * other slices.
  */
 import { UserError } from '../base/core/index.ts';
 import type { AddressBlock } from './address-block.ts';

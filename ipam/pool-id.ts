@@ -1,8 +1,8 @@
 /**
- * When Docker creates a network, it requests a "pool" of addresses from weir, and gets an ID that it sends back with
- * each later request. This file builds and parses these IDs. An ID contains all properties of the pool except its
- * network, as in `local/10.77.0.0/16[/10.77.8.0/24]/<token>`: Docker's address space, the subnet, the optional
- * `--ip-range`, and a random token, which distinguishes pools with the same subnet.
+ * When Docker creates a network, it requests a pool of addresses from weir, and gets an ID that it sends back with each
+ * later request. This file builds and parses these IDs. An ID contains all properties of the pool except its network,
+ * as in `local/10.77.0.0/16[/10.77.8.0/24]/<token>`: Docker's address space, the subnet, the optional `--ip-range`, and
+ * a random token, which distinguishes pools with the same subnet.
  */
 import { randomBytes } from 'node:crypto';
 import { UserError, cidrContains, parseCidr } from '../base/core/index.ts';

@@ -1,9 +1,8 @@
 /**
- * Gives each new network its subnet, and stores that, so that no two networks of a host overlap. A "pool" is the
- * addresses of one network and address family. For a network without `--subnet`, this file finds a subnet that overlaps
- * no other network and no route of the host, and adds further subnets when the pool is full. It takes them from the
- * "cluster CIDR" (the setting `cluster-cidr`), or from dockerd's `default-address-pools` if these are set. A network
- * that reaches other clusters (a "mesh network") takes its subnet from a range of its own.
+ * Gives each new network its subnet, and stores that, so that no two networks of a host overlap. For a network without
+ * `--subnet`, this file finds a subnet that overlaps no other network and no route of the host, and adds further
+ * subnets when the pool is full. It takes them from the "cluster CIDR" (the setting `cluster-cidr`), or from dockerd's
+ * `default-address-pools` if these are set. A mesh network takes its subnet from a range of its own.
  *
  * The single addresses are in the `book` (address-book.ts), which has one "block" for each pool. A "shared" subnet is a
  * leftover of early versions, in which all networks used the same subnet (shared-pools.ts).

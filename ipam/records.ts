@@ -1,6 +1,6 @@
 /**
  * The key prefixes under which weir's IP address management (IPAM) saves its allocations in the host's store, so that
- * they survive a restart of the agent. A "pool" is the addresses of one network and address family.
+ * they survive a restart of the agent.
  */
 
 /** One record for each pool, by pool ID. */

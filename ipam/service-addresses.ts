@@ -1,8 +1,7 @@
 /**
- * A service is weir's load balancer for a group of containers, and needs a virtual IP address from its network's
- * subnet. This file allocates that address like a container's, so that no container gets the same one. Each allocated
- * address has an "owner", normally a container. Here the owner's ID is "service:" and the service's name, by which the
- * service finds its address again.
+ * This file allocates the virtual IP of a service like a container's, so that no container gets the same one. Each
+ * allocated address has an "owner", normally a container. Here the owner's ID is "service:" and the service's name, by
+ * which the service finds its address again.
  */
 import { cidrContains, UserError } from '../base/core/index.ts';
 import type { AddressBook } from './address-book.ts';

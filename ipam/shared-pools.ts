@@ -1,5 +1,5 @@
 /**
- * Keeps networks working that an early version of weir has created. Docker requests a "pool" of addresses for each
+ * Keeps networks working that an early version of weir has created. Docker requests a pool of addresses for each
  * network. Today each pool has its own subnet, and a record under "ipam/pools/" in the store. In early versions, all
  * networks shared the first subnet of the setting `cluster-cidr`, and their pools had no records. After an upgrade,
  * Docker still sends the old pool IDs. Without a record, weir would refuse these IDs, and could give the subnet to a

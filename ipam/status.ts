@@ -1,6 +1,6 @@
 /**
- * Lets `weir status` show the state of IP address management (IPAM): how many addresses containers use, and which
- * networks' subnets ("pools") need attention.
+ * Lets `weir status` show the state of IP address management (IPAM): how many addresses containers use, and which pools
+ * need attention.
  */
 import type { api } from '../base/core/index.ts';
 import type { Ipam } from './ipam.ts';

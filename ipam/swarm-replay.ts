@@ -1,8 +1,8 @@
 /**
- * After a restart or a change of its leader, a Docker Swarm manager requests all subnets ("pools") and addresses again
- * that it has already allocated. weir has stored them, and would refuse each request because the pool or address is in
- * use. This class lets each such request succeed once. It concerns only Docker's address space `global`, in which swarm
- * managers allocate.
+ * After a restart or a change of its leader, a Docker Swarm manager requests all pools and addresses again that it has
+ * already allocated. weir has stored them, and would refuse each request because the pool or address is in use. This
+ * class lets each such request succeed once. It concerns only Docker's address space `global`, in which swarm managers
+ * allocate.
  */
 import type { AddressBook } from './address-book.ts';
 import { allocationKey, isSamePool } from './pool-id.ts';

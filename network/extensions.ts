@@ -4,9 +4,9 @@
  * (addresses of services that can move between hosts) fills `floatingAddresses`, and the registry of services calls
  * whatever it finds there.
  *
- * A subsystem is a part of the agent. The agent opens its subsystems one after the other when it starts.
+ * The agent opens its subsystems one after the other when it starts.
  */
-import { type api, type Call, ExtensionSlot } from '../base/core/index.ts';
+import { type api, type Call, ExtensionPoint } from '../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../base/feature/index.ts';
 import type { CompiledPolicy, Rule } from '../policy/index.ts';
 import type {
@@ -24,7 +24,7 @@ import { networkSettings } from './settings.ts';
 type Wrapper<T> = (inner: T) => T;
 
 /**
- * The extension points. A point with a single contributor is an `ExtensionSlot`, and a point with several is an array.
+ * The extension points. A point with a single contributor is an `ExtensionPoint`, and a point with several is an array.
  * A subsystem makes its contribution while it opens.
  *
  * Some points are read while another subsystem opens, so the contribution must be there by then. The comment of such a
@@ -32,39 +32,41 @@ type Wrapper<T> = (inner: T) => T;
  */
 export class Extensions {
   /** A range of destinations for which traffic is not masqueraded. `datapathSubsystem` reads it. */
-  readonly nativeCidr = new ExtensionSlot<string>('nativeCidr');
+  readonly nativeCidr = new ExtensionPoint<string>('nativeCidr');
   /** The proxy that enforces rules on requests. `policyLabelsSubsystem` reads it. */
-  readonly requestProxy = new ExtensionSlot<RequestProxy>('requestProxy');
+  readonly requestProxy = new ExtensionPoint<RequestProxy>('requestProxy');
   /** A function that returns the patterns of the DNS names that a secret is for. */
-  readonly secretNames = new ExtensionSlot<(secret: string) => readonly string[] | undefined>('secretNames');
+  readonly secretNames = new ExtensionPoint<(secret: string) => readonly string[] | undefined>('secretNames');
 
   /** A check that throws if the host cannot accept the imported rules. */
-  readonly ruleCheck = new ExtensionSlot<(rules: readonly Rule[]) => void>('ruleCheck');
+  readonly ruleCheck = new ExtensionPoint<(rules: readonly Rule[]) => void>('ruleCheck');
   /** A wrapper around the step that puts imported rules into force. */
-  readonly ruleWriter = new ExtensionSlot<Wrapper<(rules: readonly Rule[]) => void>>('ruleWriter');
+  readonly ruleWriter = new ExtensionPoint<Wrapper<(rules: readonly Rule[]) => void>>('ruleWriter');
   /** A wrapper around the step that loads the stored rules. */
-  readonly ruleLoader = new ExtensionSlot<Wrapper<(policy: PolicyRepository) => Promise<void>>>('ruleLoader');
+  readonly ruleLoader = new ExtensionPoint<Wrapper<(policy: PolicyRepository) => Promise<void>>>(
+    'ruleLoader',
+  );
   /** A function that describes what imported rules select. */
-  readonly ruleReports = new ExtensionSlot<
+  readonly ruleReports = new ExtensionPoint<
     (policy: CompiledPolicy, rules: readonly Rule[]) => Promise<api.RuleReport[]>
   >('ruleReports');
   /** A function that waits a moment for other hosts to enforce a revision, and names the living ones that do not. */
-  readonly hostsBehind = new ExtensionSlot<(revision: number) => Promise<string[]>>('hostsBehind');
+  readonly hostsBehind = new ExtensionPoint<(revision: number) => Promise<string[]>>('hostsBehind');
   /** Functions that return warnings for the line `policy` of `weir status`. */
   readonly policyWarnings: (() => (string | undefined)[])[] = [];
   /**
    * A function that keeps or undoes other changes that wait for `weir policy confirm`. It resolves to whether it had any.
    */
-  readonly pendingChanges = new ExtensionSlot<
+  readonly pendingChanges = new ExtensionPoint<
     (outcome: 'confirm' | 'undo', audit: Call<'confirmPolicy'>['audit']) => Promise<boolean>
   >('pendingChanges');
   /** Steps that run one after the other, just before the restored state is put into force. */
   readonly beforeCommit: (() => void | Promise<void>)[] = [];
 
   /** The runtime that is responsible for all containers that `otherRuntime` does not have. `runtimeSubsystem` reads it. */
-  readonly defaultRuntime = new ExtensionSlot<Runtime>('defaultRuntime');
+  readonly defaultRuntime = new ExtensionPoint<Runtime>('defaultRuntime');
   /** A second runtime, which is responsible for its own containers. `runtimeSubsystem` reads it. */
-  readonly otherRuntime = new ExtensionSlot<{
+  readonly otherRuntime = new ExtensionPoint<{
     before: Wrapper<Runtime>;
     hasContainer: (id: string) => boolean;
   }>('otherRuntime');
@@ -73,24 +75,24 @@ export class Extensions {
   /** The checks of labels among `memberships`, which throw, for finding out beforehand whether a container can join. */
   readonly labelChecks: ((labels: Record<string, string>) => void)[] = [];
   /** Whether a container is on one of Docker's bridges, and rules hold there. */
-  readonly isBridged = new ExtensionSlot<(containerId: string) => boolean>('isBridged');
+  readonly isBridged = new ExtensionPoint<(containerId: string) => boolean>('isBridged');
   /** A wrapper around the datapath's calls for endpoints. `endpointsSubsystem` reads it. */
-  readonly endpointDatapath = new ExtensionSlot<Wrapper<EndpointDatapath>>('endpointDatapath');
+  readonly endpointDatapath = new ExtensionPoint<Wrapper<EndpointDatapath>>('endpointDatapath');
   /** Functions that return additional identity labels for a container, from its addresses. */
   readonly addressLabels: NonNullable<EndpointsOptions['addressLabels']>[] = [];
   /**
    * A function that returns the identity label that `weir allow` has added for the container in a network namespace.
    */
-  readonly allowIn = new ExtensionSlot<NonNullable<EndpointsOptions['allowIn']>>('allowIn');
-  /** A function that returns the containers of other hosts. The slot is empty on a single host. */
-  readonly remoteContainers = new ExtensionSlot<() => { node: string; address: string; identity: number }[]>(
+  readonly allowIn = new ExtensionPoint<NonNullable<EndpointsOptions['allowIn']>>('allowIn');
+  /** A function that returns the containers of other hosts. The point is empty on a single host. */
+  readonly remoteContainers = new ExtensionPoint<() => { node: string; address: string; identity: number }[]>(
     'remoteContainers',
   );
   /** A check that rejects if a cluster-wide network is in use on another host. */
-  readonly networkCheck = new ExtensionSlot<(name: string) => Promise<void>>('networkCheck');
+  readonly networkCheck = new ExtensionPoint<(name: string) => Promise<void>>('networkCheck');
 
   /** The source of floating addresses for services. `servicesSubsystem` reads it. */
-  readonly floatingAddresses = new ExtensionSlot<FloatingAddresses>('floatingAddresses');
+  readonly floatingAddresses = new ExtensionPoint<FloatingAddresses>('floatingAddresses');
   /**
    * Services that are not in this host's registry, such as those of Kubernetes, for `weir service list`.
    * `isOfOtherHosts` marks a list of services that only other hosts have. `requireOwn` throws if the named service is
@@ -103,11 +105,11 @@ export class Extensions {
     requireOwn?: (name: string, verb: 'edit' | 'delete') => void;
   }[] = [];
   /** A wrapper around `weir service delete`. */
-  readonly serviceDeleter = new ExtensionSlot<Wrapper<ServiceCommands['delete']>>('serviceDeleter');
+  readonly serviceDeleter = new ExtensionPoint<Wrapper<ServiceCommands['delete']>>('serviceDeleter');
 }
 
-/** Returns `inner` inside the slot's wrapper, or `inner` itself if the slot is empty. */
-export function wrappedBy<T>(inner: T, { value: wrap }: ExtensionSlot<Wrapper<T>>): T {
+/** Returns `inner` inside the point's wrapper, or `inner` itself if the point is empty. */
+export function wrappedBy<T>(inner: T, { value: wrap }: ExtensionPoint<Wrapper<T>>): T {
   return wrap === undefined ? inner : wrap(inner);
 }
 

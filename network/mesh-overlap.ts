@@ -1,7 +1,7 @@
 /**
  * Checks that an address range of a mesh is not used for something else on this host, because one address cannot lead
- * to two places. A mesh is a group of connected weir clusters. Each cluster has address ranges for its mesh networks,
- * and the others route these ranges to it.
+ * to two places. Each cluster of a mesh has address ranges for its mesh networks, and the others route these ranges to
+ * it.
  *
  * A range is compared with the settings `cluster-cidr` and `cluster-cidr6`, with the subnets of networks on this host
  * and on the cluster's other hosts, and with this host's routes.

@@ -1,8 +1,6 @@
 /**
  * Chooses the IP address at which the other hosts of a cluster reach this one. A host may have several addresses, and
  * may lose the one with which it joined the cluster, so there is an order of preference.
- *
- * "Node" means host. An uplink is a network interface of the host that leads to other machines.
  */
 import type { Membership } from '../cluster/index.ts';
 import type { Datapath } from './datapath/index.ts';

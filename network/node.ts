@@ -1,10 +1,9 @@
 /**
- * Finds the facts that this host (a "node") publishes for the other hosts of its cluster, such as its address, version
- * and subnets, and the source addresses with which it talks to them. It also notices if the host has lost the address
- * with which it joined the cluster.
+ * Finds the facts that this host publishes for the other hosts of its cluster, such as its address, version and
+ * subnets, and the source addresses with which it talks to them. It also notices if the host has lost the address with
+ * which it joined the cluster.
  *
- * `joined.card` is the name of the network interface that had this address. An uplink is an interface of the host that
- * leads to other machines.
+ * `joined.card` is the name of the network interface that had this address.
  */
 import { readBuild } from '../base/core/index.ts';
 import { hasIpv6 } from '../base/kernel/index.ts';

@@ -1,7 +1,7 @@
 /**
  * Connects the address allocator (IPAM) with the cluster. On a cluster-wide network, containers get addresses from this
- * host's "slices", which are blocks of the network's subnets (cluster/claims/slices.ts). The allocator knows a network
- * by its first subnet in Docker, so this file finds the network and all its subnets.
+ * host's slices (cluster/claims/slices.ts). The allocator knows a network by its first subnet in Docker, so this file
+ * finds the network and all its subnets.
  */
 import { cidrContains, ipFamily, parseCidr, UserError } from '../base/core/index.ts';
 import type { Slices } from '../cluster/index.ts';

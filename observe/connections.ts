@@ -7,12 +7,12 @@
  * connection table shows that the server has accepted it. Until then it waits in `AwaitedAnswers`, which polls that
  * table. UDP needs no reply: it counts as accepted if it is not refused within a second.
  *
- * Entries are grouped by "subject": the container or service whose rules would have to allow the connection. The other
- * end is the "peer". Connections with the same subject, peer, direction, protocol and port share one entry. For
- * example, a thousand connections from `web` to TCP port 5432 of `db` leave one egress entry for `web`, with the time
- * of the last one. An attempt on port 5433, which `db` answers with a reset, leaves none.
+ * Entries are grouped by "subject": the container or service whose rules would have to allow the connection.
+ * Connections with the same subject, peer, direction, protocol and port share one entry. For example, a thousand
+ * connections from `web` to TCP port 5432 of `db` leave one egress entry for `web`, with the time of the last one. An
+ * attempt on port 5433, which `db` answers with a reset, leaves none.
  *
- * The log is in memory and has a limit. The "history", the agent's files on past traffic, saves it across restarts.
+ * The log is in memory and has a limit. The history saves it across restarts.
  */
 import { Listeners, SCTP, TCP, UDP } from '../base/core/index.ts';
 import { CtState, EventType, PolicyDirection } from '../bpf/index.ts';

@@ -1,11 +1,8 @@
 /**
- * The raw events from which the agent makes "flows", the records that `weir observe` shows. There are three types:
- * packets from the eBPF datapath, requests from the L7 proxies, and DNS queries. The tables at the end give names to
- * the numbers in a datapath event.
+ * The raw events from which the agent makes flows. There are three types: packets from the eBPF datapath, requests from
+ * the L7 proxies, and DNS queries. The tables at the end give names to the numbers in a datapath event.
  *
- * Events have numbers instead of names. An "endpoint" is a container's interface on this host, and 0 means any other
- * end. An "identity" is the number that stands for a set of labels in policy. The "revision" is the version of the
- * policy.
+ * Events have numbers instead of names. The endpoint 0 means any end that is not a container on this host.
  */
 import { CtState, type Event, ObservationPoint, PolicyDirection, PolicyMatch } from '../bpf/index.ts';
 import type { api } from '../base/core/index.ts';

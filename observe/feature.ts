@@ -1,7 +1,6 @@
 /**
- * The subsystems that hand flows out: to the API, to other hosts, to Hubble and to a file. A flow is the record of a
- * connection, dropped packet, DNS query or request. Hubble is Cilium's tool for flows; weir serves its gRPC API, so that
- * Hubble's clients work.
+ * The subsystems that hand flows out: to the API, to other hosts, to Hubble and to a file. Hubble is Cilium's tool for
+ * flows; weir serves its gRPC API, so that Hubble's clients work.
  */
 import { join } from 'node:path';
 import {

@@ -1,7 +1,6 @@
 /**
- * The interface through which the agent's API and its gRPC API for Hubble (Cilium's client for flows) read the "flows"
- * of all hosts. A flow is the record of a connection, dropped packet, DNS query or request, as `weir observe` shows it.
- * `ClusterFlows` in query/cluster-source.ts implements it.
+ * The interface through which the agent's API and its gRPC API for Hubble (Cilium's client for flows) read the flows of
+ * all hosts. `ClusterFlows` in query/cluster-source.ts implements it.
  */
 import type { api } from '../base/core/index.ts';
 

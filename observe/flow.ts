@@ -1,14 +1,12 @@
 /**
- * Turns an event of the eBPF datapath into a "flow": the record of a connection or a dropped packet that `weir observe`
- * and `weir monitor` show. An event has only addresses and numbers. The flow adds what a user needs to understand it:
- * the names and labels of both ends, the reason, and the deciding rule.
+ * Turns an event of the eBPF datapath into a flow. An event has only addresses and numbers. The flow adds what a user
+ * needs to understand it: the names and labels of both ends, the reason, and the deciding rule.
  *
  * A flow is built from two parts, to save work (occurrence.ts). Its "kind" has all names, and is shared by similar
  * flows. Its "occurrence" has the time and the source port.
  *
- * Among the numbers, an "endpoint" is a container's interface on this host, or 0 for any other end. An "identity"
- * stands for a set of labels, by which rules select containers. Rule 0 means that no rule has matched. "Default deny"
- * is the denial of all that no rule allows.
+ * Among the numbers, the endpoint 0 means any end that is not a container on this host. Rule 0 means that no rule has
+ * matched.
  */
 import { type api, TCP } from '../base/core/index.ts';
 import { CtState, DropReason, EventType } from '../bpf/index.ts';

@@ -1,7 +1,7 @@
 /**
- * Defines the two parts in which the agent stores a "flow", the record of a connection, drop, DNS query or request that
- * `weir observe` shows. A busy host has tens of thousands of flows a second, and most differ only in time and source
- * port. So similar flows share one "kind", which has all names, and each has only a small "occurrence" of its own.
+ * Defines the two parts in which the agent stores a flow. A busy host has tens of thousands of flows a second, and most
+ * differ only in time and source port. So similar flows share one "kind", which has all names, and each has only a
+ * small "occurrence" of its own.
  *
  * `assembleFlow` joins the two parts when a flow is read. It also adds the summary line and, for a denial, a hint at
  * what the user may have got wrong.

@@ -1,8 +1,7 @@
 /**
  * Names the client or server of a recorded connection (a "peer" of a flow) for filters, metrics and the API of Hubble,
  * Cilium's tool for flows. Hubble's terms come from Kubernetes: pod, workload and cluster. For a real pod, weir's
- * `containerName` is NAMESPACE/NAME. A "cluster" here is a group of weir hosts, and a "mesh" is a set of connected
- * clusters.
+ * `containerName` is NAMESPACE/NAME.
  *
  * The command line uses this file too, so it imports only types.
  */

@@ -1,7 +1,6 @@
 /**
- * Turns an HTTP or Kafka request, or a TLS handshake, that an L7 proxy has allowed or denied into a "flow": the record
- * that `weir observe` and `weir monitor` show, with the names and labels of both ends, the reason and the rule. `rule`
- * 0 means that no rule has decided.
+ * Turns an HTTP or Kafka request, or a TLS handshake, that an L7 proxy has allowed or denied into a flow, with the
+ * names and labels of both ends, the reason and the rule. `rule` 0 means that no rule has decided.
  *
  * To save work, a flow has two parts (occurrence.ts). Its "kind" has the names, and is shared by similar requests. Its
  * "occurrence" has the time, source port, path and latency.

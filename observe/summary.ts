@@ -1,7 +1,7 @@
 /**
  * Writes the one-line description of a packet, DNS query or request that `weir monitor` prints, such as
- * `10.11.13.37:4242 -> 10.11.101.61:80 tcp SYN`. It becomes the field `summary` of the event's record, the "flow". Text
- * that a container has chosen is escaped, so that it cannot forge other parts of the line.
+ * `10.11.13.37:4242 -> 10.11.101.61:80 tcp SYN`. It becomes the field `summary` of the event's flow. Text that a
+ * container has chosen is escaped, so that it cannot forge other parts of the line.
  */
 import { type api, REASON_PASSED } from '../base/core/index.ts';
 import { notesOn, requestUrl } from './hubble/summary.ts';

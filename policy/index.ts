@@ -8,6 +8,9 @@
  *
  * All allowed traffic has an entry, also what the default isolation allows. An endpoint without entries is denied
  * everything.
+ *
+ * Messages and docs say "entry" for an element of a label, or of a rule's `ingress` or `egress` list. The code calls it
+ * an "item", to tell it from an entry of a map.
  */
 export {
   checkItems,

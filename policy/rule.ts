@@ -1,7 +1,7 @@
 /**
  * Defines a policy rule, the form that policy files, container labels and network options are all parsed into. A rule
- * selects containers ("endpoints") or hosts, and lists what they may accept (`ingress`) and reach (`egress`). Each
- * element of these lists, an "item", names ports and "peers": the other ends of the connections.
+ * selects containers or hosts, and lists what they may accept (`ingress`) and reach (`egress`). Each element of these
+ * lists, an "item", names ports and peers.
  *
  * The format is that of Cilium's API, with some fields that only weir sets. Rules as `parsePolicy` returns them are
  * validated, and have canonical names, addresses and protocols. They can be serialized to JSON and parsed again without

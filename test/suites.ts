@@ -114,7 +114,13 @@ const API: Omit<Suite, 'part'>[] = [
     concerns: 'features/page',
   },
   { name: 'the permanent page', folder: 'test/api', files: 'page', concerns: 'features/page agent/api' },
-  { name: 'completion in shells', folder: 'test/api', files: 'completion.long', peers: 'shells', concerns: 'cli features/help' },
+  {
+    name: 'completion in shells',
+    folder: 'test/api',
+    files: 'completion.long',
+    peers: 'shells',
+    concerns: 'cli features/help',
+  },
   { name: 'setup', folder: 'test/api', files: 'setup', concerns: 'scripts' },
   { name: 'other interfaces', folder: 'test/api', files: '*', concerns: 'base/kvstore features/secrets' },
   {

@@ -1,7 +1,6 @@
 /**
- * Keeps the numbers on the web page of `weir ui` current. It polls the "history": the totals of traffic that the agents
- * keep for each client, server and port (an "edge"), and passes them to `Traffic`, the page's model. It polls only
- * while a view needs the numbers.
+ * Keeps the numbers on the web page of `weir ui` current. It polls the history, and passes its totals to `Traffic`, the
+ * page's model. It polls only while a view needs the numbers.
  *
  * There are two queries. "Recent" reads the last minute every few seconds, for rates. "Totals" reads the period that
  * the user has chosen, up to 30 days; the longer that period is, the less often it is read.

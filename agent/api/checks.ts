@@ -134,7 +134,7 @@ export function list(item: Check, least = 0, most = Infinity): Check {
     if (!Array.isArray(value)) throw badRequest(`${path} must be an array`);
     if (value.length < least) throw badRequest(`${path} is empty`);
     if (value.length > most)
-      throw badRequest(`${path} has ${value.length} items; at most ${most} are possible`);
+      throw badRequest(`${path} has ${value.length} entries; at most ${most} are possible`);
     for (const [at, each] of value.entries()) item(each, `${path}[${at}]`, quote);
   };
 }

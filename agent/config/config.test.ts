@@ -253,7 +253,7 @@ for (const { name, given, says } of [
   {
     name: 'invalid label filter',
     given: { argv: ['--labels', '!'] },
-    says: /^--labels: label filter item "!"/,
+    says: /^--labels: label filter entry "!"/,
   },
   {
     name: 'missing prefix file',

@@ -1,7 +1,7 @@
 /**
  * The `Context` that each subcommand of `weir` gets: its input and output, its exit code, and a client for the API of
- * the agent, weir's daemon. Tests run commands with a context of their own. Also has two helpers for defining commands
- * with the library commander.
+ * the agent. Tests run commands with a context of their own. Also has two helpers for defining commands with the
+ * library commander.
  */
 import type { Command } from 'commander';
 import { Client, DEFAULT_HOST } from './client.ts';

@@ -1,8 +1,7 @@
 /**
- * Helps commands such as `weir observe` to explain a denied request. A flow is weir's record of a connection or a
- * request. An L7 rule lists the requests, such as `GET /api/.*`, that weir's proxy allows on a port. The flow of a
- * denied request can name that rule, which would read as if the rule had matched. So the commands print "no match in
- * RULE" where `isUnmatched` is true.
+ * Helps commands such as `weir observe` to explain a denied request. An L7 rule lists the requests, such as
+ * `GET /api/.*`, that weir's proxy allows on a port. The flow of a denied request can name that rule, which would read
+ * as if the rule had matched. So the commands print "no match in RULE" where `isUnmatched` is true.
  */
 // past the index: a command loads only the files that it needs, so that it starts fast
 import { PATH_REASONS, REASON_DENIED } from '../core/drop-reasons.ts';

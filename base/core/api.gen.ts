@@ -59,7 +59,7 @@ export interface BlockChange {
   entries: number;
   /** Domains and exceptions afterwards, if the change contains any */
   domains?: number;
-  /** Items in files of domains that weir cannot use */
+  /** Entries in files of domains that weir cannot use */
   skipped?: number;
   added: number;
   removed: number;
@@ -383,7 +383,7 @@ export interface Flow {
   rule: number;
   /** For a denial without a rule, the entry that denies its name and port, or else the labels and network options that turn on default deny */
   ruleLabels: string[];
-  /** The item of a label that was probably meant to allow a denied flow, and its right spelling */
+  /** The entry of a label that was probably meant to allow a denied flow, and its right spelling */
   hint?: string;
   /** The log value of the rule; absent if it has none */
   policyLog?: string;
@@ -1240,9 +1240,9 @@ export interface PolicySuggestion {
   isService: boolean;
   /** Its Compose project or Swarm stack */
   project?: string;
-  /** Items for the label weir.ingress */
+  /** Entries for the label weir.ingress */
   ingress: string[];
-  /** Items for the label weir.egress */
+  /** Entries for the label weir.egress */
   egress: string[];
   /** Where it allows more or less than has worked */
   notes?: string[];
@@ -1495,13 +1495,13 @@ export interface StoreEntry {
   value: unknown;
 }
 export interface SandboxSpec {
-  /** Items of weir.egress */
+  /** Entries of weir.egress */
   allow?: string[];
-  /** Items of weir.ingress */
+  /** Entries of weir.ingress */
   ingress?: string[];
-  /** Items of weir.egress-deny */
+  /** Entries of weir.egress-deny */
   deny?: string[];
-  /** Further items of weir.egress, in the format of presets */
+  /** Further entries of weir.egress, in the format of presets */
   ruleFiles?: {
     path: string;
     text: string;
@@ -1708,7 +1708,7 @@ export interface Preset {
   /** Its file */
   path: string;
   replacesBuiltIn: boolean;
-  /** Checksum of the items */
+  /** Checksum of the entries */
   version: string;
   /** Nested presets are expanded */
   items: string[];
@@ -1916,7 +1916,7 @@ export interface ReviewDecision {
   seconds?: number;
 }
 export interface AllowRequest {
-  /** Items of weir.egress */
+  /** Entries of weir.egress */
   rules: string[];
   /** Default: until the container stops */
   seconds?: number;

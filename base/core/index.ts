@@ -17,7 +17,7 @@ export * from './durable-file.ts';
 export * from './edit-distance.ts';
 export * from './errors.ts';
 export { NO_ANSWER } from './no-answer.ts';
-export * from './extension-slot.ts';
+export * from './extension-point.ts';
 export * from './groups.ts';
 export { HOST_CAPABILITIES, isSensitivePath, resolvePath } from './host-access.ts';
 export * from './installation.ts';

@@ -1,6 +1,6 @@
 /**
- * Creates the log of the agent, weir's daemon. It wraps the library pino in a small interface, and writes each line as
- * text for people or as JSON, according to the setting `log-format`.
+ * Creates the log of the agent. It wraps the library pino in a small interface, and writes each line as text for people
+ * or as JSON, according to the setting `log-format`.
  */
 import { pino } from 'pino';
 

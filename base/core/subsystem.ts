@@ -1,7 +1,7 @@
 /**
- * The agent, weir's daemon, consists of subsystems such as the store and the audit log. This is the interface through
- * which it starts and stops them, and collects their status, API routes and metrics. The steps of the life cycle are
- * `restore`, `serve` and `close`. Each step runs for all subsystems before the next one begins.
+ * The agent consists of subsystems such as the store and the audit log. This is the interface through which it starts
+ * and stops them, and collects their status, API routes and metrics. The steps of the life cycle are `restore`, `serve`
+ * and `close`. Each step runs for all subsystems before the next one begins.
  */
 import type { Component } from './api.gen.ts';
 import type { Comparison } from './drift.ts';

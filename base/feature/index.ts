@@ -1,7 +1,6 @@
 /**
- * The framework from which the agent, weir's daemon, is assembled. A subsystem is a part that is started and stopped, a
- * feature is a group of subsystems, and both can declare settings. This folder also has the two subsystems that every
- * feature may need: this host's key-value store, and the audit log.
+ * The framework from which the agent is assembled. A feature is a group of subsystems, and both can declare settings.
+ * This folder also has the two subsystems that every feature may need: this host's key-value store, and the audit log.
  */
 export * from './settings.ts';
 export * from './subsystem.ts';

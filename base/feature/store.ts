@@ -1,7 +1,7 @@
 /**
  * Opens the two things in the agent's state folder (/var/lib/weir by default) that other parts of the agent build on:
- * the key-value store with this host's state, and the audit log of changes. Each is a subsystem, a part that the agent
- * starts and stops. The folder is locked first, because two agents that write one store would corrupt it.
+ * the key-value store with this host's state, and the audit log of changes. Each is a subsystem. The folder is locked
+ * first, because two agents that write one store would corrupt it.
  */
 import { chmodSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';

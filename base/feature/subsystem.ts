@@ -1,7 +1,7 @@
 /**
- * The types with which the agent is put together. A subsystem is a part of the agent with a life cycle, such as the
- * store or the audit log. It names the subsystems that it needs, and is opened after them with what they provide. A
- * feature lists the subsystems of one source folder, and what `weir cleanup` removes for them.
+ * The types with which the agent is put together. A subsystem names the subsystems that it needs, and is opened after
+ * them with what they provide. A feature lists the subsystems of one source folder, and what `weir cleanup` removes for
+ * them.
  */
 import type {
   api,

@@ -1,7 +1,7 @@
 /**
  * weir's rules select containers by labels, but its BPF programs compare only numbers. So each distinct set of labels
- * gets a number, its identity, and this file allocates these numbers. An endpoint (a container's attachment to a
- * network) that has an identity is called its holder.
+ * gets a number, its identity, and this file allocates these numbers. An endpoint that has an identity is called its
+ * holder.
  *
  * A number must mean the same labels after a restart, and must not get other labels while a connection may still use
  * it. It is therefore stored before it is returned, and is freed only an hour after its last holder is gone.

@@ -1,8 +1,8 @@
 /**
  * weir's rules select containers by labels, but its BPF programs compare only numbers. So each distinct set of labels
  * gets a number, its identity. This file defines the ranges of these numbers, which show what kind of peer one stands
- * for: a reserved peer such as the host, containers ("endpoints"), an address range (CIDR), or containers of another
- * cluster in a mesh, which is a set of connected clusters.
+ * for: a reserved peer such as the host, containers, an address range (CIDR), or containers of another cluster in a
+ * mesh.
  */
 
 /** A security identity: a label set and its number. `labels` is canonical; do not modify it. */

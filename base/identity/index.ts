@@ -1,6 +1,6 @@
 /**
  * Gives containers their identities. An identity is a number that stands for a set of labels, so that weir's BPF
- * programs can enforce rules on labels by comparing numbers. An endpoint is a container's attachment to a network.
+ * programs can enforce rules on labels by comparing numbers.
  *
  * Equal label sets have the same number, with one exception: in a cluster, an endpoint that started while the
  * cluster-wide number was unavailable keeps the number that its host gave it. A number is durable before it is

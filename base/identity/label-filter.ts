@@ -103,7 +103,7 @@ function parseItem(text: string): Item {
  * setting [chooses the labels](policy.md#choose-identity-labels) that are part of identities.
  */
 function invalid(item: string, why: string): UserError {
-  return new UserError('LABEL_FILTER_INVALID', `label filter item ${JSON.stringify(item)}: ${why}`, {
-    hint: 'an item is a regular expression on label keys, with ! in front to exclude',
+  return new UserError('LABEL_FILTER_INVALID', `label filter entry ${JSON.stringify(item)}: ${why}`, {
+    hint: 'an entry is a regular expression on label keys, with ! in front to exclude',
   });
 }

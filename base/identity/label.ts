@@ -1,8 +1,8 @@
 /**
  * Parses and formats the labels by which weir's rules select containers. All containers with the same set of these
- * labels share an identity, the number by which rules are enforced, so a set needs one canonical form. As in Cilium, a
- * label has a source, which says where it comes from: the Docker label `role=web` becomes `container:role=web`, and
- * weir itself adds labels such as `weir:network=shop`.
+ * labels share an identity, so a set needs one canonical form. As in Cilium, a label has a source, which says where it
+ * comes from: the Docker label `role=web` becomes `container:role=web`, and weir itself adds labels such as
+ * `weir:network=shop`.
  */
 // past the index: the web page loads this file
 import { UserError } from '../core/errors.ts';

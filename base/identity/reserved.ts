@@ -1,7 +1,7 @@
 /**
- * weir enforces rules by identities: numbers that stand for the peers of a connection. Containers get theirs allocated
- * from their labels. This file lists the fixed numbers for the other peers that rules can name, such as `host` (this
- * host), `remote-node` (another host of the cluster) and `world` (addresses outside the cluster).
+ * weir enforces rules by identities. Containers get theirs allocated from their labels. This file lists the fixed
+ * numbers for the other peers that rules can name, such as `host` (this host), `remote-node` (another host of the
+ * cluster) and `world` (addresses outside the cluster).
  */
 import type { Identity } from './identity.ts';
 

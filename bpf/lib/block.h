@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * `weir block` manages lists of source addresses and prefixes whose packets the host drops, for ever or until a given
- * time. This file has the maps into which the agent (weir's daemon) writes them, and the lookups that block.bpf.c and
- * block-xdp.bpf.c do for each packet's source address.
+ * time. This file has the maps into which the agent writes them, and the lookups that block.bpf.c and block-xdp.bpf.c
+ * do for each packet's source address.
  *
  * The maps do not know the single lists. Lists that drop the same kind of packets form a numbered "group", and the maps
  * have the union of each group's addresses. Group 0 drops all packets of its sources. The other groups drop only some,

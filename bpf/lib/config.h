@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * The host-wide settings that the BPF programs read for each packet. The agent, weir's daemon, writes them
- * (network/datapath/config.ts). A "generation" is the number of one version of the policy: the agent first writes the
- * entries of a new version, and then changes `generation`, which puts them into force atomically. An "uplink" is a
- * device that leads out of the host, and "the world" is every machine outside weir's cluster.
+ * The host-wide settings that the BPF programs read for each packet. The agent writes them
+ * (network/datapath/config.ts). The agent first writes the entries of a new version of the policy, and then changes
+ * `generation`, which puts them into force atomically.
  *
  * Packets between containers and the world take one of two paths. With CONFIG_HOST_STACK, the host's stack forwards
  * them and netfilter translates them. Without it ("direct host routing"), the programs do both. After a switch to the

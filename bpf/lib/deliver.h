@@ -3,14 +3,14 @@
  * The last step for a packet that policy or its connection's entry has let pass ("admitted"): translates its addresses
  * and delivers it to a container of this host, to the host's network stack, or to "the world", which is any machine
  * outside. `deliver_local` and `deliver_world` are the entry points. `context` is the state of the current packet
- * (context.h), and an "uplink" is a device of the host that leads outside.
+ * (context.h).
  *
  * Packets for the world take one of two paths, which `context->stack.way` selects. Normally the host's stack forwards
  * them and netfilter masquerades them (`stack_send`). With direct host routing (WAY_DIRECT), the programs look up the
  * route, masquerade the packet and send it to the uplink (`direct_send`).
  *
- * A frontend is the published port or service address that a client has used. For example, if a client has connected to
- * 192.0.2.10:8080 and the container replies from 10.210.0.3:80, `frontend_rewrite_source` restores 192.0.2.10:8080.
+ * For example, if a client has connected to 192.0.2.10:8080 and the container replies from 10.210.0.3:80,
+ * `frontend_rewrite_source` restores 192.0.2.10:8080.
  */
 #pragma once
 #include "dns/answers.h"

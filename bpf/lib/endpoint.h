@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * What the BPF programs know about the containers of this host. An "endpoint" is a container's interface on one weir
- * network. Its "identity" is the number by which policy refers to all containers with the same labels. A "network
- * group" is a set of networks whose containers reach each other without rules.
+ * What the BPF programs know about the containers of this host.
  *
- * The agent, weir's daemon, writes each endpoint into two maps. weir_device finds it by the host side of its veth pair,
- * to check what the container sends. weir_endpoint finds it by its address, to deliver packets. Both contain the same
+ * The agent writes each endpoint into two maps. weir_device finds it by the host side of its veth pair, to check what
+ * the container sends. weir_endpoint finds it by its address, to deliver packets. Both contain the same
  * `struct endpoint`, so that a packet usually needs one lookup for its source and one for its destination.
  */
 #pragma once

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * Reports what happens to packets, for `weir observe` and `weir monitor`. The programs write events into a ring buffer,
- * and the agent, weir's daemon, turns them into flow records with the names of containers (observe/). There are three
- * types: the verdict of policy on a connection, a dropped packet, and a trace of a forwarded packet, which only `weir
- * monitor` needs. An event is filled from `context`, the state of the current packet. Events are lost if the ring
- * buffer is full; the counters of metric.h include all packets.
+ * and the agent turns them into flow records with the names of containers (observe/). There are three types: the
+ * verdict of policy on a connection, a dropped packet, and a trace of a forwarded packet, which only `weir monitor`
+ * needs. An event is filled from `context`, the state of the current packet. Events are lost if the ring buffer is
+ * full; the counters of metric.h include all packets.
  */
 #pragma once
 #include <linux/pkt_cls.h>

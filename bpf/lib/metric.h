@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * Counts the packets that the BPF programs forward, and those that they drop, by drop reason (enum drop_reason) and
- * direction (enum policy_direction). Each CPU has its own counters, so counting needs no lock. The agent, weir's
- * daemon, adds them up for its metrics.
+ * direction (enum policy_direction). Each CPU has its own counters, so counting needs no lock. The agent adds them up
+ * for its metrics.
  */
 #pragma once
 #include <linux/bpf.h>

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Handles packets from outside, which arrive on an "uplink": a network interface, a tunnel or a bridge of the host.
- * Most are not for weir, and must reach the host's network stack untouched. `uplink_receive`, the entry point, picks
- * those that the programs deliver to a container themselves:
+ * Handles packets from outside, which arrive on an uplink: a network interface, a tunnel or a bridge of the host. Most
+ * are not for weir, and must reach the host's network stack untouched. `uplink_receive`, the entry point, picks those
+ * that the programs deliver to a container themselves:
  * - Always: packets from containers of other hosts.
  * - With direct host routing (`host-routing: direct`, WAY_DIRECT), which bypasses netfilter: replies to masqueraded
  *   connections, and packets for published ports or for containers that are not masqueraded.
  *
- * A "frontend" is the published address and port in the packet. A "backend" is one of several containers behind it, and
- * this host "relays" the packet if that container is on another host.
+ * This host "relays" the packet if its backend is on another host.
  */
 #pragma once
 #include <linux/if_packet.h>

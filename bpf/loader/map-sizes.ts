@@ -1,8 +1,8 @@
 /**
  * A BPF map has a fixed size, and a full connection table drops new connections. This file chooses the sizes when the
- * agent, weir's daemon, loads the maps. A size from the setting `bpf-map-size` comes first. Otherwise the connection
- * table, weir_ct, is sized by the host's memory and by `nf_conntrack_max`, much as Linux sizes its own. The maps for
- * its address translations (weir_nat, weir_balance) and its eviction queues (weir_young, weir_old) follow from that.
+ * agent loads the maps. A size from the setting `bpf-map-size` comes first. Otherwise the connection table, weir_ct, is
+ * sized by the host's memory and by `nf_conntrack_max`, much as Linux sizes its own. The maps for its address
+ * translations (weir_nat, weir_balance) and its eviction queues (weir_young, weir_old) follow from that.
  */
 import { totalmem } from 'node:os';
 import { join } from 'node:path';

@@ -1,11 +1,10 @@
 /**
- * Loads the "datapath", the eBPF programs that forward and filter the packets of containers, and attaches them to
- * network devices. Traffic must continue while the agent (weir's daemon) restarts, so programs and maps outlive the
- * process, and the next process takes them over.
+ * Loads the datapath, and attaches its programs to network devices. Traffic must continue while the agent restarts, so
+ * programs and maps outlive the process, and the next process takes them over.
  *
  * A "link" is the kernel's handle of an attached program, and a "pin" is a file in the BPF file system (bpffs) that
  * keeps a map or link alive. Kernels without tcx (before 6.6) have no such links, so the programs are attached as tc
- * filters there. An "uplink" is a device of the host on which packets from outside arrive.
+ * filters there.
  *
  * If the pinned maps have another layout, as after an upgrade, the object is loaded with new maps beside them. Old
  * programs are then not replaced at once, but all together in `migrateMaps` (map-migration.ts).

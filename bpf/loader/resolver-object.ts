@@ -1,7 +1,7 @@
 /**
  * Loads the BPF programs for the loopback devices of containers (bpf/resolver.bpf.c). A container queries Docker's DNS
- * server on that device, where weir's other programs do not see the traffic. The agent, weir's daemon, needs it to
- * enforce rules that allow DNS names, and to show names in flows.
+ * server on that device, where weir's other programs do not see the traffic. The agent needs it to enforce rules that
+ * allow DNS names, and to show names in flows.
  *
  * While the agent listens in a container, the programs pass the queries to the agent. Otherwise they copy Docker's
  * answers into the ring buffer `answers`, which the agent reads. They share that map with weir's other programs, and

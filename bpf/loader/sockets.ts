@@ -1,7 +1,7 @@
 /**
- * Loads and attaches the BPF programs that let the host's own processes reach published ports and services, as in `curl
- * 127.0.0.1:8080` (bpf/socket.bpf.c). They replace the destination of a socket by the container's address. They are
- * attached to the root cgroup with pinned links, so they stay in force while the agent, weir's daemon, is stopped.
+ * Loads and attaches the BPF programs that let the host's own processes reach published ports and services, as in
+ * `curl 127.0.0.1:8080` (bpf/socket.bpf.c). They replace the destination of a socket by the container's address. They
+ * are attached to the root cgroup with pinned links, so they stay in force while the agent is stopped.
  *
  * The programs see the sockets of containers too, and must not redirect those. They tell them apart by the "cookie" of
  * the network namespace, the kernel's unique number for it. This file also finds out the host's cookie.

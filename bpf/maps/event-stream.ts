@@ -1,8 +1,8 @@
 /**
  * Reads the events that the BPF programs write into a ring buffer: policy verdicts, dropped packets and traces. The
- * agent, weir's daemon, turns them into the flows that `weir observe` shows (observe/monitor/subsystem.ts). A busy host
- * emits tens of thousands a second, so they are read in batches and decoded only on demand, and the texts of frequent
- * addresses are cached.
+ * agent turns them into the flows that `weir observe` shows (observe/monitor/subsystem.ts). A busy host emits tens of
+ * thousands a second, so they are read in batches and decoded only on demand, and the texts of frequent addresses are
+ * cached.
  */
 import { addressFromBytes, type Supervisor, type Task } from '../../base/core/index.ts';
 import { type BpfMap, RingBuffer } from '../../base/kernel/index.ts';

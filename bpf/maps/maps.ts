@@ -1,8 +1,8 @@
 /**
- * The agent, weir's daemon, controls the BPF programs (the datapath) by writing their maps: containers, policy,
- * services and so on. This file lists these maps, and gives each a codec, which converts between an object and the
- * bytes of a C struct. docs/reference/maps.md says what each map holds. A map has the same name everywhere: for
- * example, weir_policy is defined in lib/policy/policy.h, is `policy` here, and gives its packet tests their name.
+ * The agent controls the datapath by writing its maps: containers, policy, services and so on. This file lists these
+ * maps, and gives each a codec, which converts between an object and the bytes of a C struct. docs/reference/maps.md
+ * says what each map holds. A map has the same name everywhere: for example, weir_policy is defined in
+ * lib/policy/policy.h, is `policy` here, and gives its packet tests their name.
  */
 import { addressBytes, addressFromBytes } from '../../base/core/index.ts';
 import { possibleCpus } from '../../base/kernel/index.ts';

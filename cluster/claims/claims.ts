@@ -1,8 +1,8 @@
 /**
  * Two hosts of a cluster must never give out the same container address, or use one identity number (the number by
- * which policy knows a set of container labels) for different labels. But containers must also start while etcd, the
- * "shared store", is down. So each host reserves addresses and numbers in advance, and then uses them without any
- * communication. This file makes, checks and releases these reservations, which are called "claims".
+ * which policy knows a set of container labels) for different labels. But containers must also start while the shared
+ * store is down. So each host reserves addresses and numbers in advance, and then uses them without any communication.
+ * This file makes, checks and releases these reservations, which are called "claims".
  *
  * A "range" is the name of a resource that hosts divide, such as a subnet. There are two kinds of claim:
  * - A host alone holds one "part" of a range: a block of a subnet's addresses, or a block of identity numbers. The

@@ -3,8 +3,8 @@
  * certificate in time, with the key of the cluster's certificate authority (CA), which is stored in etcd. But if the
  * certificate expires while the agent is off, etcd refuses the host, and the key is out of reach.
  *
- * This file renews such a certificate, by requesting that from another host. A host that runs etcd (a "member") keeps a
- * copy of the CA's key and renews its certificate itself, because all hosts may have been off.
+ * This file renews such a certificate, by requesting that from another host. A member keeps a copy of the CA's key and
+ * renews its certificate itself, because all hosts may have been off.
  */
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';

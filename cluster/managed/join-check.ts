@@ -2,10 +2,10 @@
  * Checks the network between a new host and the cluster before the host joins. Without the check, a blocked port or a
  * small MTU would show only later, as containers that cannot reach each other.
  *
- * The new host sends a request to the join server (TCP port 2481) of each host that runs etcd (a "member"), and of the
- * host that has accepted its token. Both sides then connect to each other's TCP ports, and send datagrams of several
- * sizes to each other's tunnel ports. The response reports what has arrived. A host whose version does not know the
- * request is checked only for its TCP ports.
+ * The new host sends a request to the join server (TCP port 2481) of each member, and of the host that has accepted its
+ * token. Both sides then connect to each other's TCP ports, and send datagrams of several sizes to each other's tunnel
+ * ports. The response reports what has arrived. A host whose version does not know the request is checked only for its
+ * TCP ports.
  *
  * For example, both hosts have an MTU of 1500, but only the datagrams of up to 1450 bytes arrive on UDP port 8472. The
  * join then fails with CLUSTER_PATH, and the message suggests an MTU of 1450.

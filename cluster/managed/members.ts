@@ -1,8 +1,8 @@
 /**
  * In a cluster that `weir cluster init` has created, weir itself runs etcd, and keeps it available without an operator:
  * etcd runs on one host at first, and on three as soon as the cluster has three. This file adds, replaces, upgrades and
- * moves these etcd servers, which are called "members". No host coordinates that. Each agent calls `update` regularly,
- * which takes the next step for its own host.
+ * moves these etcd servers. No host coordinates that. Each agent calls `update` regularly, which takes the next step
+ * for its own host.
  *
  * All hosts compute the same next member: the first host in alphabetical order that is no member, has etcd installed
  * and publishes no "obstacle", which is a reason why it cannot run etcd. That host also replaces a member that is lost,

@@ -2,7 +2,7 @@
  * Stores what `weir cluster init` or `join` has set up, so that the agent finds its cluster again after a restart: this
  * host's name and address, the URLs of etcd, and the certificates. They cannot be kept in etcd, because the agent needs
  * them to reach etcd. So they are files in the folder `cluster` of the state folder, which exists only if weir itself
- * runs the cluster's etcd. A "member" of etcd is a host that runs an etcd server.
+ * runs the cluster's etcd.
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

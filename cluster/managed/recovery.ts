@@ -3,9 +3,8 @@
  * data that it still has, and the other hosts join again. This file has the command's helpers:
  * - They ask the other hosts whether the old etcd still works, or whether a host belongs to another cluster by now.
  * - They protect the addresses of containers that still run on the other hosts. Each host assigns addresses from its
- *   own "slices", which are blocks of a subnet. A "claim" is the key in etcd that reserves a slice for a host
- *   (cluster/claims/claims.ts). These keys were lost, so they are rebuilt from this host's copy of the others'
- *   containers.
+ *   own slices. A "claim" is the key in etcd that reserves a slice for a host (cluster/claims/claims.ts). These keys
+ *   were lost, so they are rebuilt from this host's copy of the others' containers.
  * - They read the revision of the policy that this host's own etcd server has.
  */
 import { X509Certificate } from 'node:crypto';

@@ -1,11 +1,11 @@
 /**
- * Tracks which hosts ("nodes") of the cluster run now, and detects two hosts with the same name or ID. Each agent
- * writes the key "nodes/NAME" with a lease in etcd, the shared store, and watches the keys of the others. A host that
- * is switched off has no entry, but still belongs to the cluster.
+ * Tracks which hosts of the cluster run now, and detects two hosts with the same name or ID. Each agent writes the key
+ * "nodes/NAME" with a lease in etcd, the shared store, and watches the keys of the others. A host that is switched off
+ * has no entry, but still belongs to the cluster.
  *
  * For example, the host `a` writes "nodes/a" with its address, version and subnets. If `a` loses power, the lease ends
  * and etcd deletes the key after 30 seconds: `a` is "absent". After 30 more seconds it is "lost". `weir node list`
- * shows these entries, and the choice of the hosts that run etcd (its "members") depends on them.
+ * shows these entries, and the choice of the members depends on them.
  */
 import { describeError, Listeners, monotonicClock, UserError } from '../../base/core/index.ts';
 import type { Clock, Log } from '../../base/core/index.ts';

@@ -1,7 +1,7 @@
 /**
  * The agent's client of Docker's HTTP API. dockerd's calls to a network driver ("driver calls") contain little more
  * than IDs and addresses, so weir gets the rest here: the names, labels and states of containers, networks, images, and
- * the stream of events. An "endpoint" is one container's connection to one network.
+ * the stream of events.
  *
  * Never wait for a container's details (GET /containers/ID/json) inside a driver call. dockerd locks the container
  * during RequestAddress, CreateEndpoint, Join and Leave, and responds only afterwards, so both sides would wait for

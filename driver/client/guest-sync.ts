@@ -1,8 +1,8 @@
 /**
- * A container with `--network container:NAME` (a "guest") shares the network namespace of NAME (its "owner"). Docker
- * does not call the network driver for a guest, so weir would never see the policy rules in its Docker labels. This
- * file therefore lists the guests with Docker's API, after relevant events and every minute. It passes them to
- * network/endpoint/guests.ts, which applies their rules in the owner's namespace.
+ * A container with `--network container:NAME` shares the network namespace of NAME, its owner. Docker does not call the
+ * network driver for a guest, so weir would never see the policy rules in its Docker labels. This file therefore lists
+ * the guests with Docker's API, after relevant events and every minute. It passes them to network/endpoint/guests.ts,
+ * which applies their rules in the owner's namespace.
  */
 import { KeyedLock, type Supervisor, type Task } from '../../base/core/index.ts';
 import type { Guests, ListedGuest } from '../../network/endpoint/index.ts';

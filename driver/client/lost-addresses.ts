@@ -1,7 +1,7 @@
 /**
- * A background task that frees the addresses and subnets ("pools") that weir's address management (IPAM) has allocated,
- * but Docker no longer uses. Such leaks remain after a crash between two of Docker's calls, or if a release failed
- * because the disk was full. Without this task, no container or network could get them again.
+ * A background task that frees the addresses and pools that weir's address management (IPAM) has allocated, but Docker
+ * no longer uses. Such leaks remain after a crash between two of Docker's calls, or if a release failed because the
+ * disk was full. Without this task, no container or network could get them again.
  */
 import type { Log, TaskOptions } from '../../base/core/index.ts';
 import { withinMs } from './time-limit.ts';

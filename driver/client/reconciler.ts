@@ -1,7 +1,7 @@
 /**
- * weir stores Docker's networks and their "endpoints" (an endpoint is one container's connection to one network). That
- * state can fall behind: Docker removes containers while the agent is down, renames them without calling the network
- * driver, and sometimes cannot provide a container's labels when it joins.
+ * weir stores Docker's networks and their endpoints. That state can fall behind: Docker removes containers while the
+ * agent is down, renames them without calling the network driver, and sometimes cannot provide a container's labels
+ * when it joins.
  *
  * This file watches Docker's events and compares weir's state with Docker's API. It removes the networks and endpoints
  * that Docker no longer has, and updates names and missing labels. It runs after events, every minute, and repeatedly

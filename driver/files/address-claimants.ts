@@ -10,7 +10,7 @@
  *
  * Example: `docker start web` causes a request for 10.210.1.0/24. Both `web` and `db` are stopped and on that network,
  * but only `web` is mounted, so it is the claimant. A request for the network's IPv6 subnet, which follows before
- * Docker creates the container's interface (its "endpoint"), is attributed to `web` too.
+ * Docker creates the endpoint, is attributed to `web` too.
  */
 import { readFileSync } from 'node:fs';
 import { ipFamily, KeyedLock, Listeners, parseCidr } from '../../base/core/index.ts';

@@ -1,7 +1,7 @@
 /**
- * If dockerd ends while it starts a container, weir is left with an allocated address and a half-created "endpoint"
- * (the container's interface on a network). The next dockerd does not continue that start. It requests the same `--ip`
- * again, which would fail because the address is in use. This file removes such endpoints and frees their addresses.
+ * If dockerd ends while it starts a container, weir is left with an allocated address and a half-created endpoint. The
+ * next dockerd does not continue that start. It requests the same `--ip` again, which would fail because the address is
+ * in use. This file removes such endpoints and frees their addresses.
  */
 import { describeError } from '../../base/core/index.ts';
 import type { Log } from '../../base/core/index.ts';

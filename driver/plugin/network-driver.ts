@@ -4,9 +4,8 @@
  * Join (return the interface and its routes) and ProgramExternalConnectivity (publish its ports). Its stop causes
  * RevokeExternalConnectivity, Leave and DeleteEndpoint.
  *
- * This file only translates between Docker's messages and `Networks` and `Endpoints`, which do the work. An "endpoint"
- * is one container's connection to one network, and a "pool" is a subnet from the address (IPAM) driver. With the
- * option `weir.span`, a network extends to all hosts of the cluster, or to the "mesh", a set of connected clusters.
+ * This file only translates between Docker's messages and `Networks` and `Endpoints`, which do the work. With the
+ * option `weir.span`, a network extends to all hosts of the cluster, or to the mesh.
  */
 import {
   bodyObject,

@@ -1,8 +1,7 @@
 /**
- * Reads the driver options that a user gives for one container on one network (an "endpoint"), as in `docker run
- * --network name=web,driver-opt=…`. dockerd passes them in its call CreateEndpoint. weir refuses unknown `weir.…`
- * options, warns about options that it cannot implement, and follows two: a MAC address, and the sysctl that turns IPv6
- * off.
+ * Reads the driver options that a user gives for one endpoint, as in `docker run --network name=web,driver-opt=…`.
+ * dockerd passes them in its call CreateEndpoint. weir refuses unknown `weir.…` options, warns about options that it
+ * cannot implement, and follows two: a MAC address, and the sysctl that turns IPv6 off.
  */
 import { isOwnOption, unknownOption } from '../../network/endpoint/index.ts';
 

@@ -4,8 +4,7 @@
  * calls that report ports: the list of containers, and the inspection of one. It sends each call to dockerd, and adds
  * weir's ports to the response. It also applies the list's filters `publish` and `expose`, which depend on the ports.
  *
- * An "endpoint" is one container's connection to one network. A port is "exposed" if the container declares it
- * (`EXPOSE`), and "published" if it has a port on the host (`-p`).
+ * A port is "exposed" if the container declares it (`EXPOSE`), and "published" if it has a port on the host (`-p`).
  */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';

@@ -1,8 +1,7 @@
 /**
  * `weir adopt` switches a Compose project from Docker's bridge driver to weir: it adds the line `driver: weir` to the
  * project's Compose files, and replaces its networks. One such switch, or its reversal with `--undo`, is a "move". The
- * command exits afterwards, so the agent (weir's daemon) stores what a later run must know. There are three kinds of
- * records:
+ * command exits afterwards, so the agent stores what a later run must know. There are three kinds of records:
  * - An adopted project: its networks on weir, and where each `driver: weir` was written. `--undo` works from this.
  * - A move in progress, with its "journal": the networks, files and containers before and after. If the command is
  *   killed, its next run restores the state before from the journal.

@@ -6,8 +6,8 @@
  *
  * `--ports` names ports of the host. That fits a "direct" client, which contacts this host. But a "relayed" client
  * contacts another host, which forwards it to a container here, so its packets have the container's port. The ports are
- * therefore also translated through the "frontends": the published ports and services. For example, if host port 8080
- * leads to container port 80, `--ports 8080` drops a listed client's relayed packets to port 80.
+ * therefore also translated through the frontends. For example, if host port 8080 leads to container port 80,
+ * `--ports 8080` drops a listed client's relayed packets to port 80.
  */
 import { createHash } from 'node:crypto';
 

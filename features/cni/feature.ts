@@ -4,8 +4,7 @@
  * interfaces of those containers, install the plugin's files, and answer its calls.
  *
  * The "relay" is the small program that runtimes run as the plugin, and that passes each call to the agent (relay.c).
- * An "attachment" is one interface of a container on a network. A "guest" is a container that uses another container's
- * network namespace (network/endpoint/guests.ts).
+ * An "attachment" is one interface of a container on a network.
  */
 import { backgroundTasks, type Comparison, type Log, type Routes, type Task } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature, type InputsOf, storeSubsystem } from '../../base/feature/index.ts';

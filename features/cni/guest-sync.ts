@@ -1,8 +1,8 @@
 /**
- * With Podman and nerdctl, a container can use the network namespace of a pod or of another container (`--network
- * container:NAME`). Its runtime does not call weir's network plugin for such a "guest", so the rules in its labels
- * would go unnoticed. This file therefore watches and polls each runtime's "store", which is Podman's database or
- * containerd's socket. It passes the guests that it finds there to network/endpoint/guests.ts, which applies their
+ * With Podman and nerdctl, a container can use the network namespace of a pod or of another container
+ * (`--network container:NAME`). Its runtime does not call weir's network plugin for such a guest, so the rules in its
+ * labels would go unnoticed. This file therefore watches and polls each runtime's "store", which is Podman's database
+ * or containerd's socket. It passes the guests that it finds there to network/endpoint/guests.ts, which applies their
  * rules.
  */
 import { watch } from 'node:fs';

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * weir's network plugin for runtimes other than Docker. containerd, Nomad and Kubernetes run it through CNI, and Podman
- * through its network tool netavark, to connect or disconnect a container. The agent, weir's daemon, does the work.
- * This program is only a "relay": it sends its arguments, variables and input to the agent's socket, and prints the
- * answer (protocol/call.ts has the format). It is written in C because some runtimes call it every few seconds.
+ * through its network tool netavark, to connect or disconnect a container. The agent does the work. This program is
+ * only a "relay": it sends its arguments, variables and input to the agent's socket, and prints the answer
+ * (protocol/call.ts has the format). It is written in C because some runtimes call it every few seconds.
  *
  * Disconnecting a container (a "removal") succeeds even while the agent is stopped. The call is then saved in a spool
  * folder, which the agent reads before any other call.

@@ -1,8 +1,8 @@
 /**
  * Podman and nerdctl do two things without calling weir's network plugin: they rename containers, and they start
- * "guests", which are containers in the network namespace of a pod or of another container (the "owner"). So the agent
- * polls these runtimes through this file. It applies the new names. And it warns in `weir status` about a guest's weir
- * labels that have no effect, because the guest has no interface of its own. A guest's rules do apply (guest-sync.ts).
+ * guests. So the agent polls these runtimes through this file. It applies the new names. And it warns in `weir status`
+ * about a guest's weir labels that have no effect, because the guest has no interface of its own. A guest's rules do
+ * apply (guest-sync.ts).
  */
 import { type api, describeError } from '../../base/core/index.ts';
 import type { Container, Endpoints } from '../../network/endpoint/index.ts';

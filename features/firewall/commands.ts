@@ -5,7 +5,7 @@
  * to which each is open.
  *
  * A service can also have a port on a "floating" address, which moves between the hosts of a cluster. The firewall that
- * applies to such a port is that of the address's current "holder", so this host asks that host.
+ * applies to such a port is that of the address's current holder, so this host asks that host.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {

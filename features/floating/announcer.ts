@@ -1,7 +1,6 @@
 /**
- * A floating address is a service's IP address that moves to another host when one fails. After a move, the network
- * must learn to send that address's packets to the new host. This file has the interface for the methods that announce
- * it.
+ * After a floating address has moved, the network must learn to send its packets to the new host. This file has the
+ * interface for the methods that announce it.
  *
  * The user chooses the method with `weir floating add --announce`. `arp` uses neighbour-announcer.ts, and `hook` runs
  * the user's program (hook-announcer.ts). `route` needs no announcer, because a routing daemon exports the address.

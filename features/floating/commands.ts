@@ -1,7 +1,6 @@
 /**
- * The agent's side of `weir floating add` and `delete`. A floating address is an IP address that belongs to a service,
- * and moves to another host when one fails. A "range" is a named pool of such addresses. A "reservation" gives one of
- * them to a service, and stays while the service is stopped.
+ * The agent's side of `weir floating add` and `delete`. A "range" is a named pool of such addresses. A "reservation"
+ * gives one of them to a service, and stays while the service is stopped.
  *
  * A wrong range would take traffic from other machines, so every running host checks a new range against its own
  * network before the range is stored. A range or a reservation can be deleted only while no service publishes a port on

@@ -1,8 +1,8 @@
 /**
  * Adds floating addresses to this host's network interfaces and removes them, so that the kernel answers ARP, NDP and
- * ping for them. A floating address is a service's address that moves between hosts; holding.ts decides when this host
- * has it. The address goes on an uplink, an interface that leads to other machines, or with `--announce route` on the
- * device `weir-edge`. A special metric marks it, so that a restarted agent can tell it from the host's own addresses.
+ * ping for them. holding.ts decides when this host has a floating address. The address goes on an uplink, an interface
+ * that leads to other machines, or with `--announce route` on the device `weir-edge`. A special metric marks it, so
+ * that a restarted agent can tell it from the host's own addresses.
  */
 import { addressBits, cidrContains, ipFamily, prefixAround } from '../../base/core/index.ts';
 import type { Cidr } from '../../base/core/index.ts';

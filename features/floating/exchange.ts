@@ -1,7 +1,6 @@
 /**
- * Sends this host's report on floating addresses to every other host, and receives theirs. A floating address is a
- * service's IP address that moves to another host when one fails. A report lists those that a host could serve or has
- * now (reports.ts), and each host decides from all reports which addresses it takes.
+ * Sends this host's report on floating addresses to every other host, and receives theirs. A report lists those that a
+ * host could serve or has now (reports.ts), and each host decides from all reports which addresses it takes.
  *
  * The reports go directly from agent to agent, so that an address can move even while etcd is down. They are sent after
  * each change, and every ten seconds. A host is "live" if it answers probes and its agent runs.

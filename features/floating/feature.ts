@@ -4,9 +4,9 @@
  * with `weir floating add`. One host "holds" an address: it configures the address on an interface, and announces it to
  * the network. The datapath forwards the packets.
  *
- * This file defines three subsystems, the parts that the agent starts and stops. The first loads the ranges and gives
- * services their addresses, the second decides which addresses this host holds, and the third keeps connections open
- * when an address moves. It also copies this host's ranges into a cluster that the host creates or joins.
+ * This file defines three subsystems. The first loads the ranges and gives services their addresses, the second decides
+ * which addresses this host holds, and the third keeps connections open when an address moves. It also copies this
+ * host's ranges into a cluster that the host creates or joins.
  *
  * Guarantees: an address of a range is reserved for one service. The shared store (etcd) is needed only to change a
  * range, or to reserve a further address. The kernel gets an address only after the datapath has closed its unpublished

@@ -1,7 +1,7 @@
 /**
- * The main loop for floating addresses, the IP addresses of services that move to another host when one fails. The
- * "holder" of an address is the host that has it on an interface. Hosts choose the holder by comparing "offers": each
- * host reports for how many of the address's ports it reaches a backend (reports.ts).
+ * The main loop for floating addresses, the IP addresses of services that move to another host when one fails. Hosts
+ * choose the holder by comparing "offers": each host reports for how many of the address's ports it reaches a backend
+ * (reports.ts).
  *
  * One background task repeats a "step": `Holdings` takes or releases addresses on this host, and `Exchange` sends the
  * result to the other hosts. From the offers of all hosts, this file also builds the output of `weir floating list`,

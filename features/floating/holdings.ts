@@ -1,7 +1,6 @@
 /**
- * Manages all floating addresses on this host. A floating address is a service's IP address that moves to another host
- * when one fails. This host "serves" an address if a service publishes a port there, and "holds" it while the address
- * is on one of its interfaces.
+ * Manages all floating addresses on this host. This host "serves" an address if a service publishes a port there, and
+ * "holds" it while the address is on one of its interfaces.
  *
  * In each step of the main loop, this file collects the inputs for each address, lets its `Holding` (holding.ts) take
  * or release it, and builds the report for the other hosts. That report has one "offer" for each address: this host's

@@ -1,9 +1,8 @@
 /**
- * Defines the reports that hosts send each other about floating addresses, and keeps the last report of each host. A
- * floating address is a service's IP address that one host "holds" on an interface, and that another host must take
- * over when the holder fails. Every host runs the same election on these reports (holding.ts), so no coordinator is
- * needed. Only recent reports of running hosts count, so a failed host drops out of the election. exchange.ts sends the
- * reports.
+ * Defines the reports that hosts send each other about floating addresses, and keeps the last report of each host. One
+ * host "holds" a floating address on an interface, and another host must take it over when the holder fails. Every host
+ * runs the same election on these reports (holding.ts), so no coordinator is needed. Only recent reports of running
+ * hosts count, so a failed host drops out of the election. exchange.ts sends the reports.
  */
 import { type Clock, Listeners } from '../../base/core/index.ts';
 

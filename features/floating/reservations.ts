@@ -1,7 +1,6 @@
 /**
- * Two background tasks that keep two services from getting the same floating address, an IP address that moves between
- * hosts with its service. Each host has a table (table.ts) of the "ranges", the pools of such addresses, and of the
- * "reservations", which record which service has an address.
+ * Two background tasks that keep two services from getting the same floating address. Each host has a table (table.ts)
+ * of the "ranges", the pools of such addresses, and of the "reservations", which record which service has an address.
  *
  * One task merges this host's table with the cluster's shared store (etcd) after each change there. The other makes
  * missing reservations, for example for a service that has started with a fixed floating address while etcd was down.

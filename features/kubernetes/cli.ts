@@ -1,9 +1,8 @@
 /**
  * Defines the commands of `weir kubernetes`. `install` makes weir the network plugin of this Kubernetes node, and
  * `uninstall` removes it. With `--services-only`, the host does not become a node, and its Docker containers can only
- * use Kubernetes' Services. These commands read the credentials and call the agent, weir's daemon, which does the work
- * (install/) and then restarts. The third command, `pod`, is the process that the Helm chart runs on each node
- * (daemon-set/).
+ * use Kubernetes' Services. These commands read the credentials and call the agent, which does the work (install/) and
+ * then restarts. The third command, `pod`, is the process that the Helm chart runs on each node (daemon-set/).
  */
 import { readFile, stat } from 'node:fs/promises';
 import { resolve } from 'node:path';

@@ -1,7 +1,7 @@
 /**
  * Connects Kubernetes support to the agent, with which weir is the network plugin of a node. This file lists the
- * feature's subsystems, the parts that the agent starts and stops, and defines two of them: one enforces Kubernetes'
- * policy objects, and one keeps the labels of pods current. Both do nothing on a host that is not a node.
+ * feature's subsystems, and defines two of them: one enforces Kubernetes' policy objects, and one keeps the labels of
+ * pods current. Both do nothing on a host that is not a node.
  *
  * Every agent loads this file, but the rest of the feature (index.ts) is loaded only on a host that uses Kubernetes.
  * There, `kubernetesSubsystem` provides its exports as `kubernetes.code`, so this file imports only types from it.

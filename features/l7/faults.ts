@@ -4,8 +4,7 @@
  * The checks read the kernel's state, not what the agent remembers. requests.ts shows the faults in `weir status`, and
  * kills a proxy that no longer listens.
  *
- * There are two proxies, one for HTTP and TLS and one for Kafka, in a network namespace of their own. A "slot" is a
- * numbered listening port of a proxy, with the rules for the connections that are redirected to it (engine.ts).
+ * There are two proxies, one for HTTP and TLS and one for Kafka, in a network namespace of their own.
  */
 import { readFileSync } from 'node:fs';
 import { inNetworkNamespace, listeningPorts } from '../../base/kernel/index.ts';

@@ -6,8 +6,7 @@
  * - `loopbackProxySubsystem` lets HAProxy check requests to the host's loopback device.
  * - `requestRecordsSubsystem` counts these requests for the metrics, and logs the uses of secrets.
  *
- * `l7Feature` also has the subsystem for a company's upstream proxy. The "connector" is the process that relays
- * connections to that proxy (upstream/connector.ts).
+ * `l7Feature` also has the subsystem for a company's upstream proxy.
  */
 import { join } from 'node:path';
 import type { api } from '../../base/core/index.ts';

@@ -1,7 +1,7 @@
 /**
  * Enforces L7 rules: rules that restrict HTTP, gRPC or Kafka requests or TLS server names, and not only ports. The
- * datapath (weir's eBPF programs) redirects connections with such rules to proxies in a network namespace of their own.
- * Start reading at requests.ts and engine.ts.
+ * datapath redirects connections with such rules to proxies in a network namespace of their own. Start reading at
+ * requests.ts and engine.ts.
  *
  * Guarantees: a server sees no byte of a denied request. Without a proxy, nothing passes. The proxies keep running when
  * the agent ends.

@@ -1,8 +1,6 @@
 /**
  * The limits on handshake time, headers and connections of the proxy that enforces rules on HTTP requests and TLS
  * server names. They are here because that proxy can be HAProxy or Envoy, and both configurations use them.
- *
- * A "slot" is a listening port of the proxy that serves one combination of client and server rules (engine.ts).
  */
 import { readFileSync } from 'node:fs';
 import { SLOTS, TERMINATING } from './engine.ts';

@@ -1,8 +1,8 @@
 /**
  * Leads a container's connections to the host's loopback device through HAProxy, so that L7 rules hold for a port of
  * `weir.localhost` too. The datapath never sees these connections: the agent accepts them inside the container
- * (features/sandbox/localhost.ts). So the agent also chooses their "slot", the proxy's listener with their rules, and
- * carries the allowed requests from the proxy to the server. haproxy/loopback-config.ts shows the way.
+ * (features/sandbox/localhost.ts). So the agent also chooses their slot, and carries the allowed requests from the
+ * proxy to the server. haproxy/loopback-config.ts shows the way.
  */
 import { chmodSync, closeSync, existsSync, openSync, renameSync, rmSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';

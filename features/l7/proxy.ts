@@ -3,8 +3,7 @@
  * background when it is no longer needed. requests.ts has one `Proxy` for HTTP and TLS, and one for Kafka.
  *
  * A `Proxy` exists as long as the agent, also while no process runs. It wraps an `Engine`, the object that controls a
- * particular program (HAProxy, Envoy or weir's Kafka proxy), and creates a new one after each stop. A "slot" is a
- * numbered listening port of the proxy, with the rules for its connections (engine.ts).
+ * particular program (HAProxy, Envoy or weir's Kafka proxy), and creates a new one after each stop.
  */
 import { describeError } from '../../base/core/index.ts';
 import type { Engine, Slot } from './engine.ts';

@@ -4,9 +4,9 @@
  * HTTP and TLS and one for Kafka. It keeps them and the datapath in sync with the policy, and reports their status. An
  * "engine" is the implementation behind a `Proxy`: HAProxy or Envoy for HTTP, and weir's own for Kafka.
  *
- * A connection is subject to two numbered rule sets, the client's and the server's. Each pair of sets gets a "slot": a
- * numbered listening port of a proxy, which applies the rules of that pair (engine.ts). The "plan" lists the slot of
- * each pair. The datapath looks up a connection's pair in a BPF map, and redirects the connection to that slot.
+ * A connection is subject to two numbered rule sets, the client's and the server's. Each pair of sets gets a slot,
+ * which applies the rules of that pair (engine.ts). The "plan" lists the slot of each pair. The datapath looks up a
+ * connection's pair in a BPF map, and redirects the connection to that slot.
  *
  * No connection may reach a listener that has the rules of another pair. So an update first deletes the outdated slots
  * from the map, then loads the rules into the proxy, and only then writes the new slots. In between, or if the proxy

@@ -4,8 +4,7 @@
  * its headers, so `SecretHeaders` replaces those values with "[secret]". The functions here list the headers that rules
  * test or change.
  *
- * A "slot" is a listening port of the proxy, with the client's (egress) and the server's (ingress) rules for its
- * connections. Its `sites` are the groups of DNS names whose TLS the proxy decrypts; each has its own HTTP rules and
+ * The `sites` of a slot are the groups of DNS names whose TLS the proxy decrypts; each has its own HTTP rules and
  * secret headers (engine.ts).
  */
 import {

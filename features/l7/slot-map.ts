@@ -4,7 +4,7 @@
  *
  * A "rule set" is the L7 rules of a client or of a server, under a number; 0 means none. A key of the map has the
  * numbers of the client's set (`egress`) and the server's set (`ingress`), and whether each side is in audit mode, in
- * which denials are only reported. Each key has a "slot": a number that selects the proxy's listening port (engine.ts).
+ * which denials are only reported. Each key has a slot, which selects the proxy's listening port (engine.ts).
  *
  * The map's value is a listener's number, which is normally that of the slot. A few slots have a second listener, which
  * decrypts TLS itself. Its number is the slot's plus `TERMINATING.offset`, so `% TERMINATING.offset` gives the slot for

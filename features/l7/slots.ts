@@ -1,8 +1,8 @@
 /**
  * Decides which listening port of a proxy serves which L7 rules. A proxy learns a connection's rules only from the port
- * to which the datapath redirects it, so each combination of client and server rules needs a port of its own. Such a
- * port with its rules is a "slot", and has a number. Each kind of rules (HTTP, TLS server names, Kafka) has a fixed
- * range of numbers. requests.ts loads the result into the proxies and the datapath.
+ * to which the datapath redirects it, so each combination of client and server rules needs a port of its own. Each kind
+ * of rules (HTTP, TLS server names, Kafka) has a fixed range of numbers. requests.ts loads the result into the proxies
+ * and the datapath.
  *
  * A "set" is the rules of one side, the client (`egress`) or the server (`ingress`), under a number; 0 means that the
  * side has none. The rules themselves are the set's "filter". A `SlotKey` has both numbers, and whether each side is in

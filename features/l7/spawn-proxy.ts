@@ -5,8 +5,7 @@
  * Two helpers are started in the same way. The "checker" parses request bodies for HAProxy (checker/checker.ts). The
  * "connector" relays containers' connections to a company's HTTP proxy (upstream/connector.ts).
  *
- * "Managed plugin" means that weir is installed with `docker plugin install`. The agent then runs in a container, which
- * needs two extra steps here.
+ * As a managed plugin, the agent runs in a container, which needs two extra steps here.
  */
 import { spawn } from 'node:child_process';
 import {

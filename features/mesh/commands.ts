@@ -1,6 +1,6 @@
 /**
  * The agent's side of `weir mesh init`, `token`, `connect`, `disconnect` and `status`. These commands connect separate
- * weir clusters to a "mesh", so that their containers reach each other. Each cluster gets a name and an address range
+ * weir clusters to a mesh, so that their containers reach each other. Each cluster gets a name and an address range
  * (`init`), one prints a token, and the other connects with it. A "peer" is a connected cluster.
  *
  * The commands work on any host of a cluster: they change the cluster's etcd (registry.ts), and every host then follows

@@ -1,8 +1,7 @@
 /**
  * Makes the containers of one other cluster of the mesh reachable from this host, and subject to its rules. For that,
- * it writes each container's address, host and identity to the datapath (weir's BPF maps). An identity is the number
- * that stands for a set of labels. There may be thousands of containers, so each change is applied on its own. A
- * container that cannot be added, for example because a map is full, is retried later.
+ * it writes each container's address, host and identity to the datapath. There may be thousands of containers, so each
+ * change is applied on its own. A container that cannot be added, for example because a map is full, is retried later.
  *
  * Each cluster numbers its identities independently, so the numbers of two clusters collide. The importer adds the
  * label `weir:cluster`, and changes the number: this cluster gives each connected cluster an index (indexes.ts), which

@@ -1,8 +1,8 @@
 /**
  * Numbers the clusters ("peers") that this one is connected with in a mesh. The datapath knows containers by their
- * identity, a number that stands for a set of labels. Each cluster assigns these numbers independently, so a container
- * of another cluster could be mistaken for one of this cluster. To prevent that, each peer gets an index from 1 to 126,
- * which forms the upper bits of its containers' identities here. `lastIndex` is the index that was assigned last.
+ * identity. Each cluster assigns these numbers independently, so a container of another cluster could be mistaken for
+ * one of this cluster. To prevent that, each peer gets an index from 1 to 126, which forms the upper bits of its
+ * containers' identities here. `lastIndex` is the index that was assigned last.
  */
 import { UserError } from '../../base/core/index.ts';
 import { MESH_KEYS, type MeshMember, type MeshPeer } from '../../cluster/index.ts';

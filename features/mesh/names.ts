@@ -1,11 +1,10 @@
 /**
  * Lets containers find those of any cluster of a mesh by DNS, as NAME.CLUSTER.weir. For example, `api.us.weir` resolves
  * to the addresses of `api` in the cluster `us`. One `ClusterNames` maintains the names of one cluster. The datapath
- * (weir's BPF programs) answers the names that fit into its map, and the agent answers the rest with `resolve`. The
- * time that a change takes does not depend on the number of containers.
+ * answers the names that fit into its map, and the agent answers the rest with `resolve`. The time that a change takes
+ * does not depend on the number of containers.
  *
- * A name resolves only for clients in its "network group", a set of networks whose containers reach each other without
- * rules.
+ * A name resolves only for clients in its network group.
  */
 import { describeError, ipFamily } from '../../base/core/index.ts';
 import type { NameMap } from '../../network/datapath/index.ts';
@@ -14,9 +13,9 @@ import { readDeclaration } from './declaration.ts';
 import type { PeerContainer } from './peer-view.ts';
 
 /**
- * @limit DNS | [mesh names](mesh.md#names) such as `api.us.weir` that the datapath (weir's BPF programs) can answer |
- * The limit is divided equally among the clusters of the mesh, including this one. The agent answers a cluster's
- * further names, so these resolve only for Docker's containers, and only while the agent runs. `weir status` warns.
+ * @limit DNS | [mesh names](mesh.md#names) such as `api.us.weir` that the datapath can answer | The limit is divided
+ * equally among the clusters of the mesh, including this one. The agent answers a cluster's further names, so these
+ * resolve only for Docker's containers, and only while the agent runs. `weir status` warns.
  */
 const MAX_NAMES = 24_000;
 /**

@@ -1,11 +1,11 @@
 /**
  * Adds clusters to the agent: several hosts whose containers reach each other on cluster-wide networks, under one
  * policy. This file only wires the parts together: the exchange of hosts and containers, the probes of other hosts, the
- * encryption between them, and the API behind `weir cluster`. Each part is a "subsystem", which the agent opens after
+ * encryption between them, and the API behind `weir cluster`. Each part is a subsystem, which the agent opens after
  * those in its `needs` and before those in its `precedes`.
  */
 import { join } from 'node:path';
-import { ExtensionSlot, type Subsystem, UserError } from '../../base/core/index.ts';
+import { ExtensionPoint, type Subsystem, UserError } from '../../base/core/index.ts';
 import {
   auditLogSubsystem,
   defineSubsystem,
@@ -94,7 +94,7 @@ export interface MultiHost {
   hosts: ClusterHosts | undefined;
   membershipHooks: MembershipHooks;
   /** Answers another host's query for the connections that this one has seen. */
-  observer: ExtensionSlot<(query: unknown) => Promise<unknown>>;
+  observer: ExtensionPoint<(query: unknown) => Promise<unknown>>;
 }
 
 /** The other hosts and their containers. Without a cluster, removes leaked state of a former one. */
@@ -137,7 +137,11 @@ export const multiHostSubsystem = defineSubsystem({
         awaitHosts({ cluster, hosts: traffic.hosts }, revision),
       );
     }
-    return { ...traffic, membershipHooks: { guards: [], data: [] }, observer: new ExtensionSlot('observer') };
+    return {
+      ...traffic,
+      membershipHooks: { guards: [], data: [] },
+      observer: new ExtensionPoint('observer'),
+    };
   },
 });
 

@@ -2,7 +2,7 @@
  * To send containers' packets to another host of the cluster, this host must know that host's addresses. So each host
  * publishes one record in the cluster's etcd, "hosts/NAME/links", with its addresses, network interfaces ("links"),
  * public keys and state of encryption. The record stays while the host is switched off. This file publishes this host's
- * record, and writes those of the others to the datapath (weir's BPF maps).
+ * record, and writes those of the others to the datapath.
  */
 import { monotonicClock } from '../../base/core/index.ts';
 import { HOSTS as PREFIX, type Peer, type PeerChannel, SharedRecords } from '../../cluster/index.ts';

@@ -2,7 +2,7 @@
  * Assembles the objects that let containers of this host reach those of the cluster's other hosts, and starts and stops
  * them with the agent: `ClusterHosts` for the routes to other hosts, `ClusterContainers` for their containers, and
  * `ClusterBackends` for the containers that are backends of a load-balanced service. The packets themselves are
- * forwarded by the datapath (weir's BPF programs), whose maps these objects fill.
+ * forwarded by the datapath, whose maps these objects fill.
  */
 import type { Subsystem } from '../../base/core/index.ts';
 import type { Datapath, NameMap, Routing } from '../../network/datapath/index.ts';

@@ -6,8 +6,7 @@
  * - `refusedNames`: a rule allows a name, but the container cannot reach its new addresses, because weir has reached a
  *   limit of resolved addresses.
  *
- * An endpoint is a container's interface on one network, and its `owner` is that container. Rules select the container
- * by its identity: a number that stands for its labels.
+ * Rules select the container by its identity.
  */
 import { RESERVED } from '../../base/identity/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';

@@ -1,6 +1,5 @@
 /**
- * Assembles and starts the DNS proxy of the agent (weir's daemon). The datapath (weir's eBPF programs) redirects four
- * kinds of queries to it:
+ * Assembles and starts the DNS proxy of the agent. The datapath redirects four kinds of queries to it:
  * - All queries of a container with "DNS rules": egress rules with DNS names, such as `weir.egress=example.com`. The
  *   proxy refuses other names, and allows the addresses in each answer.
  * - Queries over TCP, in which the datapath cannot answer the names of services and containers itself.

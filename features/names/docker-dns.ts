@@ -1,6 +1,6 @@
 /**
- * Decides for which containers the agent (weir's daemon) answers DNS queries in place of Docker's DNS server, and keeps
- * that up to date as containers and rules change.
+ * Decides for which containers the agent answers DNS queries in place of Docker's DNS server, and keeps that up to date
+ * as containers and rules change.
  *
  * Docker runs a DNS server at 127.0.0.11 in each container. It may forward queries from the host's network namespace,
  * where weir's eBPF programs do not see them, and it forwards none from internal networks or without upstream servers.
@@ -15,9 +15,8 @@
  * configures the namespace only while the container starts, so this file retries every 50 ms until that server is
  * known.
  *
- * A `sandbox` is Docker's word for a container's network namespace, not a container of `weir run`. An endpoint is a
- * container's interface on one network, and its `owner` is that container. A `Client` describes what one container
- * needs, and names the one endpoint under which its queries are checked.
+ * A `sandbox` is Docker's word for a container's network namespace, not a container of `weir run`. A `Client` describes
+ * what one container needs, and names the one endpoint under which its queries are checked.
  */
 import { monotonicClock, remembering, type Subsystem, type Task } from '../../base/core/index.ts';
 import { detachResolver, DockerResolvers, isNamespace } from '../../network/datapath/index.ts';

@@ -1,11 +1,11 @@
 /**
- * Registers everything about DNS for containers with the agent, weir's daemon. A rule such as `weir.egress=example.com`
- * has a name, but packets have only addresses. So the agent checks the queries of such a container, and allows
- * ("learns") the addresses in the answers. It also resolves container names that Docker cannot, and reports all queries
- * to the monitor, which feeds `weir observe`.
+ * Registers everything about DNS for containers with the agent. A rule such as `weir.egress=example.com` has a name,
+ * but packets have only addresses. So the agent checks the queries of such a container, and allows ("learns") the
+ * addresses in the answers. It also resolves container names that Docker cannot, and reports all queries to the
+ * monitor, which feeds `weir observe`.
  *
  * This file only connects these parts. Each is a subsystem: a unit that the agent opens after those in its `needs`, and
- * whose results arrive in `inputs`. The datapath is weir's eBPF programs with their maps.
+ * whose results arrive in `inputs`.
  */
 import { join } from 'node:path';
 import { type api, gauge, Listeners, type Metric, type Subsystem } from '../../base/core/index.ts';

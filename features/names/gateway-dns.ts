@@ -2,13 +2,12 @@
  * Provides DNS to containers that Docker does not run, such as those of Podman or of a CNI runtime. Only Docker has a
  * DNS server inside each container, so these containers send their queries to their network's gateway address.
  *
- * weir's eBPF programs redirect those queries to the agent (weir's daemon), so the host needs no open port. This file
- * keeps one `ContainerDns` for each pair of container address and gateway. That object answers the names of containers
- * and services. It forwards the other queries that the container's rules allow to the upstream servers: those in the
- * host's resolv.conf, which may have loopback addresses.
+ * weir's eBPF programs redirect those queries to the agent, so the host needs no open port. This file keeps one
+ * `ContainerDns` for each pair of container address and gateway. That object answers the names of containers and
+ * services. It forwards the other queries that the container's rules allow to the upstream servers: those in the host's
+ * resolv.conf, which may have loopback addresses.
  *
- * `client` is a container's address. An endpoint is a container's interface on one network, and its `owner` is that
- * container.
+ * `client` is a container's address.
  */
 import { connect } from 'node:net';
 import { monotonicClock, nameserversIn, pairText, readHostFile, RESOLV_CONF } from '../../base/core/index.ts';

@@ -2,11 +2,9 @@
  * Lets containers of Docker and of other runtimes, such as Podman, find each other by name on a shared network.
  * Docker's DNS server knows only Docker's containers, and answers only them. So when a network has a container of
  * another runtime, this file writes the names and aliases of all its containers on this host to `nameMap`, each also as
- * NAME.NETWORK. From that map, weir's eBPF programs (the datapath) answer DNS queries.
+ * NAME.NETWORK. From that map, the datapath answers DNS queries.
  *
- * An endpoint is a container's interface on one network, and its `owner` is that container; `lacksResolver` marks those
- * of other runtimes. A network group is a number for networks whose containers reach each other, and a name resolves
- * within its group.
+ * `lacksResolver` marks the endpoints of other runtimes. A name resolves within its network group.
  */
 import { Groups, type Subsystem, type Task } from '../../base/core/index.ts';
 import type { Endpoint, Owner, ServiceName } from '../../network/datapath/index.ts';

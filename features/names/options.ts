@@ -1,7 +1,7 @@
 /**
- * The interfaces through which weir's DNS servers for containers (this folder) use the rest of the agent, weir's
- * daemon. Besides containers and networks, they need to know what Docker's own DNS server would do with a query,
- * because they answer in its place.
+ * The interfaces through which weir's DNS servers for containers (this folder) use the rest of the agent. Besides
+ * containers and networks, they need to know what Docker's own DNS server would do with a query, because they answer in
+ * its place.
  */
 import type { Supervisor } from '../../base/core/index.ts';
 import type { Datapath, NameMap } from '../../network/datapath/index.ts';

@@ -1,11 +1,10 @@
 /**
  * Resolves a name to all containers that have it (its "replicas") on a network that spans several hosts. Docker's DNS
  * server knows only the containers of its own host. So if `web` runs on three hosts, Docker would return only the local
- * one. The agent (weir's daemon) answers such a query instead (served-container.ts), with the addresses from this file.
+ * one. The agent answers such a query instead (served-container.ts), with the addresses from this file.
  *
- * An endpoint is a container's interface on one network, and its `owner` is that container. `nameMap` has the names of
- * weir's services and of containers on other hosts, by network `group`. `files` knows which names Docker resolves. A
- * mesh is several connected weir clusters.
+ * `nameMap` has the names of weir's services and of containers on other hosts, by network `group`. `files` knows which
+ * names Docker resolves.
  */
 import { tryAddress } from '../../base/core/index.ts';
 import type { Endpoint, Owner } from '../../network/datapath/index.ts';

@@ -1,5 +1,5 @@
 /**
- * Keeps a restart of the agent (weir's daemon) from stalling on a host with many containers.
+ * Keeps a restart of the agent from stalling on a host with many containers.
  *
  * weir has BPF programs, the "filters", in each container's network namespace, which copy the answers of Docker's DNS
  * server (served-container.ts). After a restart, docker-dns.ts attaches them again, and has to enter each namespace for

@@ -6,8 +6,7 @@
  * To keep them cheap, these check only that container. All containers are checked after a change that can concern any
  * of them, such as a new policy, and otherwise every ten seconds.
  *
- * A `sandbox` is the network namespace of a container, as in Docker's API, and an endpoint is the container's interface
- * on one network.
+ * A `sandbox` is a network namespace here, as in Docker's API.
  */
 import { monotonicClock } from '../../base/core/index.ts';
 import type { Endpoint } from '../../network/datapath/index.ts';

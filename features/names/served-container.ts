@@ -1,8 +1,7 @@
 /**
- * Puts the agent (weir's daemon) between one container and Docker's DNS server, which runs at 127.0.0.11 inside the
- * container. Without that, queries could bypass the container's rules, and names that only weir knows would not
- * resolve. docker-dns.ts decides what each container needs (`Client`), and this file sets it up in the container's
- * network namespace.
+ * Puts the agent between one container and Docker's DNS server, which runs at 127.0.0.11 inside the container. Without
+ * that, queries could bypass the container's rules, and names that only weir knows would not resolve. docker-dns.ts
+ * decides what each container needs (`Client`), and this file sets it up in the container's network namespace.
  *
  * It attaches BPF programs there, the "filters", and opens sockets to which they pass queries. There are two settings,
  * each a `QueryShare`: none of the queries, those over TCP, or all.
@@ -51,7 +50,7 @@ export interface Client {
   sandbox: string;
   address: string;
   endpointId: number;
-  /** The container, with its labels and its identity: the number by which rules select it. */
+  /** The container, with its labels and its identity. */
   owner: Owner;
   /** Whether the agent may have to answer queries. Otherwise, weir only reads the answers of Docker's server. */
   needsAgent: boolean;

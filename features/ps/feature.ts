@@ -1,5 +1,5 @@
 /** Connects `weir ps`, which shows how each running container is protected, to the agent. */
-import { ExtensionSlot, isSensitivePath, remembering, resolvePath } from '../../base/core/index.ts';
+import { ExtensionPoint, isSensitivePath, remembering, resolvePath } from '../../base/core/index.ts';
 import { apiSocket, defineSubsystem, type Feature } from '../../base/feature/index.ts';
 import { questionsSubsystem } from '../../cluster/feature.ts';
 import { dockerSubsystem } from '../../driver/feature.ts';
@@ -24,7 +24,10 @@ import { Verdicts } from './verdicts.ts';
 /** The mounts whose links are resolved. Any other may be on a file server that hangs, and would block the agent. */
 const RUNTIME_PATH = /^\/var\/run(\/|$)|\.sock$/;
 
-/** Provides `ps`, and the slot `isLearning`: where that returns true, a direction without default deny is "learning". */
+/**
+ * Provides `ps`, and the extension point `isLearning`: where that is true, a direction without default deny is
+ * "learning".
+ */
 export const psSubsystem = defineSubsystem({
   name: 'list of containers',
   needs: [
@@ -42,7 +45,7 @@ export const psSubsystem = defineSubsystem({
   ],
   open: (inputs) => {
     const { config, datapath, networks, endpoints, services, policy, hostFirewall } = inputs;
-    const isLearning = new ExtensionSlot<IsLearning>('isLearning');
+    const isLearning = new ExtensionPoint<IsLearning>('isLearning');
     const ports = new BridgePorts(datapath);
     const readFacts = (): Facts => {
       const sockets = [config.dockerSocket, apiSocket(config)].map(resolvePath);

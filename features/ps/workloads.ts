@@ -8,7 +8,7 @@ import type { EndpointView } from '../../network/endpoint/index.ts';
 
 const GUEST_MODE = 'container:';
 
-/** A running container. A "guest" is one that uses the network namespace of another one, its "owner". */
+/** A running container. */
 export interface Workload extends ConnectedContainer {
   /** Its interfaces to which rules apply. */
   endpoints: readonly EndpointView[];

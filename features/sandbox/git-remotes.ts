@@ -1,9 +1,8 @@
 /**
  * Lets git work in a container of `weir run --secret …` even if the repository has an SSH remote such as
- * `git@github.com:owner/repo`. The container has no SSH key. Its credential is a "secret", a token that weir's proxy
- * adds to requests, and the proxy can do that only for HTTPS. So for each git server that has a secret, this file
- * builds `url.….insteadOf` settings that make git use HTTPS. They go into the environment variable that `git -c` uses,
- * so no file changes.
+ * `git@github.com:owner/repo`. The container has no SSH key. Its credential is a secret, which the proxy can add only
+ * to HTTPS requests. So for each git server that has a secret, this file builds `url.….insteadOf` settings that make
+ * git use HTTPS. They go into the environment variable that `git -c` uses, so no file changes.
  */
 import { getsSecret, secretBindings, secretNames, secretPaths, SECRET_PORT } from '../../policy/index.ts';
 import type { Secret } from '../secrets/index.ts';

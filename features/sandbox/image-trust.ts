@@ -1,7 +1,6 @@
 /**
- * Chooses the CA certificates that programs trust in a "sandbox", a container of `weir run`. weir's proxy intercepts
- * their TLS, so `weir run` mounts a "bundle", a file with weir's CA and the host's root certificates, and points
- * variables such as SSL_CERT_FILE to it.
+ * Chooses the CA certificates that programs trust in a sandbox. weir's proxy intercepts their TLS, so `weir run` mounts
+ * a bundle, and points variables such as SSL_CERT_FILE to it.
  *
  * That is enough while the proxy intercepts all TLS, because the programs then see only certificates from weir's CA.
  * Where TLS passes unchanged, they see the server's own certificate, whose CA may be only in the image. For such a

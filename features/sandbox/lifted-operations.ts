@@ -1,6 +1,5 @@
 /**
- * Warns the user of `weir run` if one `--allow` entry cancels ("lifts") the limits that another one sets on
- * "operations". An operation is what the body of a request does, such as a git push to a branch, or a GraphQL mutation.
+ * Warns the user of `weir run` if one `--allow` entry cancels ("lifts") the limits that another one sets on operations.
  *
  * Allow rules add up, so an entry that allows any body for a path overrides one that lists operations for it. For
  * example, `github.com:443` beside an entry that allows only `push agent/*` there allows a push to every branch.

@@ -1,6 +1,6 @@
 /**
- * Decides which Docker labels, mounts and environment variables make a container a "sandbox", which reaches only what
- * the options of `weir run` allow. It refuses a sandbox whose rules this host would not enforce.
+ * Decides which Docker labels, mounts and environment variables make a container a sandbox. It refuses a sandbox whose
+ * rules this host would not enforce.
  *
  * The result is the "plan", which `weir run` requests from the agent and adds to the arguments of `docker run`. For
  * example, `--allow pypi.org:443` yields the label `weir.egress=pypi.org:443`, `weir.ingress=none`, the labels for TLS

@@ -1,15 +1,12 @@
 /**
  * Turns the options of `weir run` (`--allow`, `--deny`, `--ingress`, `--rules` and `--secret`) into the Docker labels
- * that restrict its container, the "sandbox": `weir.egress`, `weir.egress-deny` and `weir.ingress`. It refuses invalid
- * values, and warns about combinations that do not do what the user probably means. plan.ts adds the labels to the
- * container.
+ * that restrict the sandbox: `weir.egress`, `weir.egress-deny` and `weir.ingress`. It refuses invalid values, and warns
+ * about combinations that do not do what the user probably means. plan.ts adds the labels to the container.
  *
  * For example, `--allow pypi.org:443 --allow localhost:11434` yields `weir.egress=pypi.org:443, host:11434/tcp`, and
  * the port 11434 to be relayed to the host's loopback device.
  *
- * An "item" is one entry of such a label, and its "peer" is the part before the port. A "secret" is an API key that
- * weir's proxy adds to the requests for certain destinations, its "sites". A "recipe" is a built-in definition of a
- * secret, such as `@github`.
+ * The "sites" of a secret are the destinations to whose requests the proxy adds it.
  */
 import { type api, UserError } from '../../base/core/index.ts';
 import type { PolicyLabels } from '../../network/endpoint/index.ts';

@@ -4,7 +4,7 @@
  * `--header`, `--basic` or `--query` gives the key's position in a request. For example:
  * `--for api.example.com/v1/.* --header 'Authorization: Bearer {}'`.
  *
- * A `where` parameter names an entry for errors, such as "item 2 of --for". Errors do not quote the entry, because the
+ * A `where` parameter names an entry for errors, such as "entry 2 of --for". Errors do not quote the entry, because the
  * user could have put the key there by mistake.
  */
 import { createRequire } from 'node:module';
@@ -31,7 +31,7 @@ export function parseNames(texts: readonly string[]): string[] {
   const items = texts.flatMap(splitTargets);
   if (items.length === 0 || items.length > MAX_NAMES)
     throw invalidSecret(`--for needs 1 to ${MAX_NAMES} DNS names`, 'write --for api.example.com');
-  const place = (at: number): string => (items.length === 1 ? '--for' : `item ${at + 1} of --for`);
+  const place = (at: number): string => (items.length === 1 ? '--for' : `entry ${at + 1} of --for`);
   return [...new Set(items.map((item, at) => parseTarget(item, place(at))))];
 }
 

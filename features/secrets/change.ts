@@ -3,8 +3,7 @@
  * finds the inputs that are valid but probably a mistake, for the command's warnings. It stores nothing.
  *
  * A secret has either a value, such as an API key that weir's proxy adds to containers' requests, or certificates for
- * TLS. A value's destinations (`names`) and header come from options, or from a "recipe": a file such as `@github` that
- * has them for a well-known service (recipe.ts).
+ * TLS. A value's destinations (`names`) and header come from options, or from a recipe such as `@github` (recipe.ts).
  */
 import type { api } from '../../base/core/index.ts';
 import { IN_QUERY, secretNames, secretTarget } from '../../policy/index.ts';

@@ -1,7 +1,6 @@
 /**
  * Connects two things to the agent: the secrets of `weir secret`, which the proxy adds to containers' requests, and the
- * certificate authority (CA) of `weir ca`, with which the proxy intercepts TLS to read those requests. The "bundle" is
- * the file of CA certificates that containers mount, so that they trust the proxy.
+ * certificate authority (CA) of `weir ca`, with which the proxy intercepts TLS to read those requests.
  */
 import { join } from 'node:path';
 import { backgroundTasks, Listeners, type Task } from '../../base/core/index.ts';

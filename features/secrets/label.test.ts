@@ -24,7 +24,7 @@ test('the label is a list with commas or lines, and may be empty', () => {
 
 test('an item that is no name is refused without quoting it', () => {
   assert.throws(() => checkSecretsLabel({ 'weir.secrets': 'a, b=sk-value' }), {
-    message: 'label weir.secrets, item 2: not the name of a secret',
+    message: 'label weir.secrets, entry 2: not the name of a secret',
   });
 });
 

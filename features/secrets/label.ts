@@ -25,7 +25,7 @@ export function checkSecretsLabel(labels: Labels): void {
   if (at >= 0)
     throw new UserError(
       'POLICY_LABEL_INVALID',
-      `label ${SECRETS_KEY}, item ${at + 1}: not the name of a secret`,
+      `label ${SECRETS_KEY}, entry ${at + 1}: not the name of a secret`,
       {
         hint: 'write names of weir secret list, separated by commas; a value belongs in weir secret set',
       },

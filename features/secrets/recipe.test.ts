@@ -90,7 +90,7 @@ test('a wrong recipe gets one line with its file', () => {
   for (const [text, message] of [
     ['send: [', /wrong\.yaml: [^\n]*line \d/],
     ['sent: []', /has the key "sent"/],
-    ['send:\n- for: a.example', /item 1 of send needs header, basic or query/],
+    ['send:\n- for: a.example', /entry 1 of send needs header, basic or query/],
     ['send:\n- for: "*.com"\n  basic: a', /sites of other owners/],
     ['send:\n- {for: a.example, basic: a}\n- {for: a.example/b, basic: b}', /each needs a path/],
   ] as const) {
@@ -141,9 +141,9 @@ test('each part of a recipe is checked', () => {
     ['text', /the file must have the keys send, variables/],
     [`${send}\ntakes: ["<a>"]`, /takes must be a list of words/],
     ['send: text', /send must be a list/],
-    ['send: [text]', /item 1 of send must have the keys/],
-    ['send:\n- {for: a.example, basic: [a]}', /basic in item 1 of send must be one text/],
-    ['send:\n- {for: [a.example, [b.example]], basic: a}', /for in item 1 of send must be a text or a list/],
+    ['send: [text]', /entry 1 of send must have the keys/],
+    ['send:\n- {for: a.example, basic: [a]}', /basic in entry 1 of send must be one text/],
+    ['send:\n- {for: [a.example, [b.example]], basic: a}', /for in entry 1 of send must be a text or a list/],
     [`${send}\nvariables: [A, "B C"]`, /variables must be a list of NAME/],
     ['send:\n- {for: a.example/b, basic: a}\n- {for: a.example, basic: b}', /each needs a path/],
   ] as const) {

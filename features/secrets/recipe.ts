@@ -112,7 +112,7 @@ function checkArguments(name: string, parameters: readonly string[], values: rea
 function parseRecipe({ send, variables = [] }: Record<string, unknown>, fill: Fill): Recipe {
   const bindings = (Array.isArray(send) ? send : []).map((item, at) => parseBinding(item, at, fill));
   const [first] = bindings;
-  if (first === undefined) throw new Error('send must be a list with at least one item');
+  if (first === undefined) throw new Error('send must be a list with at least one entry');
   bindings.forEach((binding, at) => requireNoOverlap(binding, bindings.slice(0, at)));
   const environment = textList(variables, 'variables').map(fill);
   if (!environment.every((name) => /^\w{1,200}(=[ -~]{0,1000})?$/.test(name)))
@@ -127,7 +127,7 @@ function parseRecipe({ send, variables = [] }: Record<string, unknown>, fill: Fi
 }
 
 function parseBinding(item: unknown, at: number, fill: Fill): Binding {
-  const where = `item ${at + 1} of send`;
+  const where = `entry ${at + 1} of send`;
   const { for: destinations, ...scheme } = fields(item, where, ['for', 'header', 'basic', 'query']);
   const wrong = Object.keys(scheme).find((key) => typeof scheme[key] !== 'string');
   if (wrong !== undefined) throw new Error(`${wrong} in ${where} must be one text, in quotes`);
@@ -153,7 +153,7 @@ function requireNoOverlap({ names, header }: Binding, earlier: readonly Binding[
         own.port === other.port &&
         (own.path === undefined || other.path === undefined)
       )
-        throw new Error(`two items set ${header.name} for ${own.name}, so each needs a path`);
+        throw new Error(`two entries set ${header.name} for ${own.name}, so each needs a path`);
 }
 
 /** Returns a YAML mapping. Throws if it is something else, or has a key outside `known`. `where` names it in errors. */

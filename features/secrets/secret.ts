@@ -1,6 +1,6 @@
 /**
- * The types of a secret, and the forms in which the proxy sends its value. A secret is an API key or a certificate that
- * stays on the host: the proxy adds it to containers' requests, so that they never have it.
+ * The types of a secret, and the forms in which the proxy sends its value. The proxy adds a secret to containers'
+ * requests, so that they never have it.
  */
 import { UserError } from '../../base/core/index.ts';
 import { IN_QUERY, secretBindings } from '../../policy/index.ts';

@@ -1,12 +1,10 @@
 /**
  * Finds the reasons why containers would not get their secrets, for `weir status` and for the warnings of
- * `weir secret set`. A secret is a certificate, or an API key that weir's proxy adds to the requests of containers that
- * name it in their label `weir.secrets`. The checks cover the secrets themselves, such as an expired certificate, and
- * the running containers, such as one whose policy denies all destinations of its secret. This file also has the metric
- * for the expiry of certificates.
+ * `weir secret set`. Containers name their secrets in the label `weir.secrets`. The checks cover the secrets
+ * themselves, such as an expired certificate, and the running containers, such as one whose policy denies all
+ * destinations of its secret. This file also has the metric for the expiry of certificates.
  *
- * A "trace" evaluates the policy for a connection without making it. An `Owner` describes a container, and its
- * "identity" is a number for the labels by which policy selects it.
+ * A "trace" evaluates the policy for a connection without making it. An `Owner` describes a container.
  */
 import { type api, describeError, gauge, type Metric } from '../../base/core/index.ts';
 import type { DockerFiles } from '../../driver/index.ts';

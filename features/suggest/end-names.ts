@@ -1,6 +1,6 @@
 /**
  * Translates addresses to names for `weir policy suggest`, which proposes rules from recorded connections. A connection
- * has only addresses, but a useful rule names its other end (the "peer") as `db` or `api.example.com`.
+ * has only addresses, but a useful rule names its peer as `db` or `api.example.com`.
  *
  * `endNameSources` gives ends.ts the lookups for that: the containers, and the DNS answers that each has received.
  * `withAllNames` handles an address for which a container has resolved several names. weir cannot tell which of them a

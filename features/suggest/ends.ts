@@ -7,9 +7,7 @@
  * `peer` is the other end as the labels `weir.ingress` and `weir.egress` would name it, such as `db`, `host`, `world`
  * or an address. A connection between two containers gets one result for each.
  *
- * An "endpoint" is a container's attachment to a network of this host. An "identity" is the number by which policy
- * knows an end: a container's labels, or a reserved kind such as the host. A "filter" is the set of L7 rules (on HTTP,
- * Kafka or TLS) that applies to a connection.
+ * A "filter" is the set of L7 rules (on HTTP, Kafka or TLS) that applies to a connection.
  */
 import { ipFamily, TCP } from '../../base/core/index.ts';
 import { isEndpointIdentity, RESERVED } from '../../base/identity/index.ts';

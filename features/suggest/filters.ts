@@ -4,9 +4,9 @@
  * have denied its requests.
  *
  * This file repeats the lookups that the datapath makes in its BPF map `request`. A "side" is the client's egress or
- * the server's ingress, and a "filter" is the set of L7 rules for one side. The map's key has the identities (the
- * numbers for label sets) of that side's container, `subject`, and of the other end, `peer`. Its value has the ID of a
- * filter for each `distance`: `near` if the ends share a network or one is another host of the cluster, else `far`.
+ * the server's ingress, and a "filter" is the set of L7 rules for one side. The map's key has the identities of that
+ * side's container, `subject`, and of the other end, `peer`. Its value has the ID of a filter for each `distance`:
+ * `near` if the ends share a network or one is another host of the cluster, else `far`.
  */
 import { TCP } from '../../base/core/index.ts';
 import { PolicyDirection } from '../../bpf/index.ts';

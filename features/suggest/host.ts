@@ -99,7 +99,7 @@ function omissionNotes(pings: readonly Allowed[], others: readonly HostClient[])
     ...(pings.length > 0 ? ['the host has answered ping, which only the rule of --policy allows'] : []),
     ...(others.length > 0
       ? [
-          `left out: protocol ${joinTexts(protocols)}; an item without a port allows all protocols of its peer`,
+          `left out: protocol ${joinTexts(protocols)}; an entry without a port allows all protocols of its peer`,
         ]
       : []),
   ];

@@ -1,7 +1,6 @@
 /**
  * Remembers the DNS names that containers have looked up, so that the rules which `weir policy suggest` proposes from
- * recorded connections do not break lookups that work today. A "client" is a container or its service, and the
- * "history" is the stored record of connections.
+ * recorded connections do not break lookups that work today. A "client" is a container or its service.
  *
  * Once a container's rules list a name, it can resolve only the listed names. Its connections reveal most of the names
  * that it needs, but not all. A connection to `shop.example.com:443` goes to a container if that name leads to a

@@ -3,9 +3,9 @@
  * container's rules list a name, the container can resolve only the listed names, and only with its configured servers.
  * With these records, a suggestion can keep the lookups that work today, or warn about them.
  *
- * The input is the "flows", weir's events for observed traffic, of which only successful DNS answers count. The lookups
- * are kept in memory (looked-up.ts). A name that leads to this host or to a container also goes into the history of
- * connections, because no connection would show that name.
+ * The input is the flows, of which only successful DNS answers count. The lookups are kept in memory (looked-up.ts). A
+ * name that leads to this host or to a container also goes into the history of connections, because no connection would
+ * show that name.
  */
 import { type api, pairText } from '../../base/core/index.ts';
 import { DOCKER_DNS } from '../../network/datapath/index.ts';

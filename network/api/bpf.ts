@@ -3,8 +3,7 @@
  * identities of addresses (ipcache), endpoints, published ports and packet counters. The routes read the maps at each
  * request, so they show what the kernel has, not what the agent expects.
  *
- * An endpoint is a container's interface on a network. An identity is the number that stands for a set of labels. A
- * policy entry applies to containers with one identity, its `subject`, for traffic with another one, its `peer`. Each
+ * A policy entry applies to containers with one identity, its `subject`, for traffic with another one, its `peer`. Each
  * version of the policy's entries has a number, its generation.
  */
 import {

@@ -1,6 +1,5 @@
 /**
- * The API routes behind `weir endpoint`, `weir identity` and `weir ip`. They list the endpoints (the interfaces of
- * containers on weir networks), the identities (the numbers that stand for sets of container labels in the policy), and
+ * The API routes behind `weir endpoint`, `weir identity` and `weir ip`. They list the endpoints, the identities, and
  * the addresses with their identities. They also switch an endpoint's audit mode, in which denials are logged but not
  * enforced.
  *

@@ -1,7 +1,6 @@
 /**
- * Converts endpoints to the format of the API, for `weir endpoint` and `weir policy trace`. An endpoint is a
- * container's interface on one weir network. Each agent has the details of only its own endpoints, so for
- * `weir endpoint list --all-hosts` it asks the agents of the other hosts for theirs.
+ * Converts endpoints to the format of the API, for `weir endpoint` and `weir policy trace`. Each agent has the details
+ * of only its own endpoints, so for `weir endpoint list --all-hosts` it asks the agents of the other hosts for theirs.
  */
 import { type api, describeError } from '../../base/core/index.ts';
 import type { Questions } from '../../cluster/index.ts';

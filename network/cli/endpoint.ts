@@ -1,7 +1,6 @@
 /**
- * `weir endpoint list`, `get` and `config`. An endpoint is a container's interface on one weir network. The commands
- * show its addresses, its identity and whether policy is enforced for it, and switch its audit mode. The table has the
- * column names that users of Cilium know.
+ * `weir endpoint list`, `get` and `config`. The commands show an endpoint's addresses, its identity and whether policy
+ * is enforced for it, and switch its audit mode. The table has the column names that users of Cilium know.
  */
 import type { Command } from 'commander';
 import {

@@ -1,6 +1,5 @@
 /**
- * `weir identity list` and `get`. An identity is the number that weir gives to a set of container labels, and by which
- * the datapath applies rules. The commands show the labels behind each number, and how many endpoints have it.
+ * `weir identity list` and `get`. The commands show the labels behind each number, and how many endpoints have it.
  */
 import type { Command } from 'commander';
 import {

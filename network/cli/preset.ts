@@ -1,7 +1,6 @@
 /**
- * `weir preset list` and `show`. A preset is a named list of the destinations that a tool needs, such as `@npm`. Users
- * write it in the label `weir.egress` or for `weir run`. The commands show what each preset allows, where it comes
- * from, and which containers use it.
+ * `weir preset list` and `show`. Users write a preset in the label `weir.egress` or for `weir run`. The commands show
+ * what each preset allows, where it comes from, and which containers use it.
  */
 import type { Command } from 'commander';
 import {

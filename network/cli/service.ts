@@ -1,7 +1,6 @@
 /**
- * `weir service list`, `get`, `create`, `update` and `delete`. A service is a load balancer with a virtual IP and a DNS
- * name in front of containers. `list` and `get` also show the ports that containers publish with `-p`. The API returns
- * both kinds as `api.Service`, and a published port has an empty `name`.
+ * `weir service list`, `get`, `create`, `update` and `delete`. `list` and `get` also show the ports that containers
+ * publish with `-p`. The API returns both kinds as `api.Service`, and a published port has an empty `name`.
  */
 import { type Command, InvalidArgumentError } from 'commander';
 import {

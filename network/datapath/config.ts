@@ -1,7 +1,7 @@
 /**
- * weir's BPF programs in the kernel cannot read the settings of the agent, weir's daemon. So the agent writes them to
- * the BPF map `config`, which has one entry (key 0). This file writes the general ones, such as audit mode and the
- * source ports for masquerading. bpf/lib/config.h explains each field and flag.
+ * weir's BPF programs in the kernel cannot read the settings of the agent. So the agent writes them to the BPF map
+ * `config`, which has one entry (key 0). This file writes the general ones, such as audit mode and the source ports for
+ * masquerading. bpf/lib/config.h explains each field and flag.
  *
  * Other modules write other fields of that entry, and the entry survives a restart of the agent. So each function reads
  * the entry first, and changes only its own fields.

@@ -3,10 +3,10 @@
  * (bpf/lib/connection/table.h). This file warns of that in `weir status` and in the log, and names the containers with
  * the most connections, so that the operator can close some or enlarge the table.
  *
- * So that one container cannot fill the table, each endpoint (a container's interface on one network) has two quotas:
- * one for the connections that it opens, and one for those that it accepts. The code calls a quota a "share". A quota
- * does not count the table's entries directly, but references to them in a queue, called "tickets". So when the agent
- * has deleted entries (a "sweep"), they still count until `review` has their tickets discarded.
+ * So that one container cannot fill the table, each endpoint has two quotas: one for the connections that it opens, and
+ * one for those that it accepts. The code calls a quota a "share". A quota does not count the table's entries directly,
+ * but references to them in a queue, called "tickets". So when the agent has deleted entries (a "sweep"), they still
+ * count until `review` has their tickets discarded.
  */
 import { setImmediate } from 'node:timers/promises';
 import type { Log } from '../../base/core/index.ts';

@@ -8,13 +8,8 @@
  * and then calls `commit`. Until then, the state that the previous agent left in the kernel stays in force.
  *
  * Terms:
- * - An endpoint is a container's interface on one network. Its `key` is Docker's id for it, and its `owner` is the
- *   container.
- * - An identity is the number that stands for a container's labels in policy. The ipcache is the map from addresses to
- *   identities.
- * - An uplink is an interface of the host that leads to other machines.
- * - A floating address is a service's address that moves between hosts.
- * - A mesh is several weir clusters that are connected with each other.
+ * - The `key` of an endpoint is Docker's id for it, and its `owner` is the container.
+ * - The ipcache is the map from addresses to identities.
  *
  * The parts are built in one order: devices, endpoints, published ports, services, and the host's firewall rules. An
  * earlier part hears of a later one by a listener. Only two calls lead the other way: a published port must be free of

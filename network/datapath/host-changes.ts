@@ -6,7 +6,7 @@ import type { Netlink } from '../../base/kernel/index.ts';
 
 /** The delay after the first change, so that one check covers several. */
 const SETTLE_MS = 200;
-/** The names of both ends of the veth pair of an endpoint, a container's interface on one network: weir7 and weir7c. */
+/** The names of both ends of the veth pair of an endpoint: weir7 and weir7c. */
 const ENDPOINT_DEVICE = /^weir[1-9]\d*c?$/;
 /** The names of the veth pairs that Docker makes for its own bridges. */
 const DOCKER_DEVICE = /^veth[\da-f]{7}$/;

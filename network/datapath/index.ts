@@ -1,9 +1,7 @@
 /**
- * The datapath is weir's BPF programs in the kernel, which forward and filter the packets of containers. This package
- * is how the agent, weir's daemon, controls them, and this file lists what other packages may use. The package writes
- * the desired state to the kernel: the interfaces of containers (endpoints), policy, the identity by which policy knows
- * each address (ipcache), the host's interfaces to other machines (uplinks), and published ports. It uses neither
- * Docker nor the agent's store.
+ * This package is how the agent controls the datapath, and this file lists what other packages may use. The package
+ * writes the desired state to the kernel: endpoints, policy, the identity by which policy knows each address (ipcache),
+ * uplinks, and published ports. It uses neither Docker nor the agent's store.
  *
  * Guarantees: a container sends and receives nothing before its identity and policy are in the maps. A policy revision
  * takes effect atomically. All state survives the process, and the next process continues with it.

@@ -3,8 +3,7 @@
  * packets of containers. ../subsystems/datapath.ts fills them from the agent's settings. Those that change while the
  * agent runs, such as the subnets of networks, are functions.
  *
- * An uplink is an interface of the host that leads to other machines. An endpoint is a container's interface on one
- * network. A cluster is a group of hosts that share weir networks, and a mesh is several connected clusters.
+ * A cluster is a group of hosts that share weir networks, and a mesh is several connected clusters.
  */
 import type { Log, Supervisor } from '../../base/core/index.ts';
 import type { EarlyLoad } from '../../bpf/index.ts';

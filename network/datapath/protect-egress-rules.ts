@@ -5,7 +5,7 @@
  *
  * The "checksum guard" prevents that: it completes the checksum before the rules apply
  * (bpf/lib/policy/checksum-guard.h). This file keeps the guard on exactly those containers that have egress rules,
- * while containers and policy change. An endpoint is a container's interface on one network.
+ * while containers and policy change.
  */
 import type { Datapath } from './datapath.ts';
 import type { Endpoint } from './endpoint/endpoint.ts';

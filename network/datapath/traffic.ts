@@ -1,10 +1,7 @@
 /**
  * weir's history shows how much traffic went from which container to which. The BPF programs count bytes and
- * connections for each combination of client, server and port, which the code calls an "edge"
- * (bpf/lib/connection/traffic.h). This file takes these counts out of the BPF map, without losing or repeating any
- * while the programs continue to count. observe/history/ calls it every few seconds.
- *
- * An identity is the number that stands for a container's labels, and an endpoint is its interface on one network.
+ * connections for each edge (bpf/lib/connection/traffic.h). This file takes these counts out of the BPF map, without
+ * losing or repeating any while the programs continue to count. observe/history/ calls it every few seconds.
  */
 import { Listeners } from '../../base/core/index.ts';
 import { decodeEdgeCount, decodeEdgeKey, EdgeFlag } from '../../bpf/index.ts';

@@ -14,8 +14,7 @@
  *   weir networks gets static routes to the shared subnet. These leave out the container's own addresses, because
  *   dockerd rejects an address that a route covers.
  *
- * An endpoint is a container's interface on one weir network. `members` are all endpoints of one container, and
- * `sandbox` is the path of its network namespace.
+ * `members` are all endpoints of one container, and `sandbox` is the path of its network namespace.
  */
 import {
   addressBits,

@@ -1,10 +1,10 @@
 /**
- * The agent's record of an endpoint, which is a container's interface on one weir network. This file has its type, and
- * converts it to the forms that others need: the stored record, the view for other parts of the agent, and the
- * specification for the datapath (weir's BPF programs and maps). endpoints.ts has the life cycle.
+ * The agent's record of an endpoint. This file has its type, and converts it to the forms that others need: the stored
+ * record, the view for other parts of the agent, and the specification for the datapath. endpoints.ts has the life
+ * cycle.
  *
- * An identity is the number that stands for a container's labels in the policy. An endpoint's `owner` is what the
- * datapath knows about its container, including that identity. `Owned` is unrelated: it names the container runtime.
+ * An endpoint's `owner` is what the datapath knows about its container, including its identity. `Owned` is unrelated:
+ * it names the container runtime.
  */
 import { UserError } from '../../base/core/index.ts';
 import { POD_NAMESPACE_KEY, POD_SOURCE, RESERVED, WORKLOAD_KEY } from '../../base/identity/index.ts';
@@ -185,9 +185,8 @@ export function setAudit(endpoint: Endpoint, audit: boolean): void {
 
 /**
  * Returns the MAC address for a repeated CreateEndpoint. Throws UserError ENDPOINT_BUSY if the request differs.
- * @error ENDPOINT_BUSY Docker has asked weir to create or connect an endpoint (a container's interface on a network)
- * with an ID that is already in use for another container or address. Start the container again: Docker chooses a new
- * ID at every start.
+ * @error ENDPOINT_BUSY Docker has asked weir to create or connect an endpoint with an ID that is already in use for
+ * another container or address. Start the container again: Docker chooses a new ID at every start.
  */
 export function sameEndpoint(known: Endpoint, { networkId, addresses }: EndpointRequest): string {
   const hasSameAddresses = endpointAddresses(known).join() === endpointAddresses(addresses).join();

@@ -1,12 +1,12 @@
 /**
- * Connects containers to weir's networks when a runtime such as Docker starts them, and disconnects them again. An
- * endpoint is a container's interface on one network, and this file manages its life cycle: create, join, leave, remove
- * and restore. A runtime may repeat any call, so every call is idempotent, and a failed one is rolled back.
+ * Connects containers to weir's networks when a runtime such as Docker starts them, and disconnects them again. This
+ * file manages the life cycle of endpoints: create, join, leave, remove and restore. A runtime may repeat any call, so
+ * every call is idempotent, and a failed one is rolled back.
  *
- * Rules apply to a container by its identity, a number that stands for its labels and all its networks. So each join or
- * leave also updates the identity and the routes of the container's other endpoints, which share its sandbox (its
- * network namespace). Calls hold a lock for the endpoint, and then one for the sandbox. An endpoint's "owner" is its
- * container and identity, as the BPF maps have them.
+ * Rules apply to a container by its identity, which includes all its networks. So each join or leave also updates the
+ * identity and the routes of the container's other endpoints, which share its sandbox (its network namespace). Calls
+ * hold a lock for the endpoint, and then one for the sandbox. An endpoint's "owner" is its container and identity, as
+ * the BPF maps have them.
  *
  * For example, `docker network connect back web` creates an endpoint that passes no traffic. When it joins, both
  * endpoints of web get a new identity with the label `weir:network=back`. If weir cannot learn a new container's labels

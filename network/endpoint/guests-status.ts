@@ -1,6 +1,5 @@
 /**
- * Builds the line `guests` of `weir status`. A guest is a container that uses the network namespace of another one, its
- * owner, as with `--network container:NAME`. weir cannot tell their packets apart, so the rules in a guest's labels
+ * Builds the line `guests` of `weir status`. weir cannot tell their packets apart, so the rules in a guest's labels
  * also restrict the owner (guests.ts). This line warns about that, since nothing in the owner's own labels shows it.
  */
 import { type api, describeError } from '../../base/core/index.ts';

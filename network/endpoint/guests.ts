@@ -4,8 +4,8 @@
  * owner.
  *
  * No runtime calls weir for a guest, and its packets look like the owner's. So a guest's rules restrict the owner's
- * interfaces (endpoints) for as long as the guest exists. This file keeps these rules by owner. It also stores them, so
- * that they apply from the owner's first packet even if the runtime does not answer when the owner starts.
+ * endpoints for as long as the guest exists. This file keeps these rules by owner. It also stores them, so that they
+ * apply from the owner's first packet even if the runtime does not answer when the owner starts.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { Listeners } from '../../base/core/index.ts';

@@ -1,6 +1,6 @@
 /**
- * Manages endpoints (the interfaces of containers) and networks from their creation to their removal, for any container
- * runtime. A runtime such as Docker only has to implement the interface `Runtime`.
+ * Manages endpoints and networks from their creation to their removal, for any container runtime. A runtime such as
+ * Docker only has to implement the interface `Runtime`.
  *
  * Guarantees: a call resolves after its result is stored and active in the datapath. A call that fails changes nothing.
  * Calls can be repeated. A container whose labels are unknown has the identity `init`.

@@ -1,7 +1,7 @@
 /**
- * Finds running containers that were started with a published port (`-p`) which weir has not published, so that `weir
- * status` can tell the user to restart them. It compares the ports that the container runtime has requested with those
- * of the container's endpoints, its interfaces on weir networks.
+ * Finds running containers that were started with a published port (`-p`) which weir has not published, so that
+ * `weir status` can tell the user to restart them. It compares the ports that the container runtime has requested with
+ * those of the container's endpoints.
  */
 import type { PortRequest, PublishedPort } from '../datapath/index.ts';
 import type { EndpointView } from './endpoint.ts';

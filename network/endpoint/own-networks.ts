@@ -3,9 +3,8 @@
  * of other runtimes, such as Podman and containerd, need them on a host without Docker.
  *
  * For its networks, Docker checks the name and requests the subnets and gateways. Here this file does that itself: it
- * gets a pool, which is a subnet with its allocated addresses, from the address allocator (IPAM), and releases it with
- * the network. It also keeps a network that Docker removes while other runtimes still use it (`isLeft`), until their
- * last container has left.
+ * gets a pool from the address allocator (IPAM), and releases it with the network. It also keeps a network that Docker
+ * removes while other runtimes still use it (`isLeft`), until their last container has left.
  */
 import { randomBytes } from 'node:crypto';
 import { ipFamily, KeyedLock, type Log, UserError } from '../../base/core/index.ts';

@@ -3,12 +3,11 @@
  * checks them when a container starts, so that a mistake stops the start with an error. It also returns them as rules
  * for the datapath, and collects warnings for `weir status`.
  *
- * The datapath applies rules by identity, a number that stands for a set of container labels. A container's name is
- * normally not in that set, so that the replicas of a service share one identity. When a rule names a container, as
- * `db:5432` may, this file has that name added, or the rule could not tell the container from others.
+ * The datapath applies rules by identity. A container's name is normally not in that set, so that the replicas of a
+ * service share one identity. When a rule names a container, as `db:5432` may, this file has that name added, or the
+ * rule could not tell the container from others.
  *
- * A member is a container on one network, and its `key` is the ID of its endpoint (interface) there. A preset is a
- * named list of destinations, such as `@npm`.
+ * The `key` of a member (../service/members.ts) is the ID of its endpoint.
  */
 import {
   CONTAINER_LABELS,

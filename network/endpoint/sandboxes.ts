@@ -1,12 +1,10 @@
 /**
- * Computes the identity of each container, and writes it to the datapath (weir's BPF maps). An identity is the number
- * that stands for a set of labels, and rules apply to a container by that number. The set has the container's labels
- * and the names of all its networks, so it changes whenever the container joins or leaves a network.
+ * Computes the identity of each container, and writes it to the datapath. The set has the container's labels and the
+ * names of all its networks, so it changes whenever the container joins or leaves a network.
  *
  * A container has one endpoint (interface) on each network. These endpoints are the `members` of its sandbox (network
  * namespace), and must all have the same identity, so every change updates all of them. `Owner` is what the datapath
- * gets for an endpoint: its container, identity and flags. A guest is a container that uses another container's network
- * namespace (guests.ts).
+ * gets for an endpoint: its container, identity and flags.
  */
 import { UserError } from '../../base/core/index.ts';
 import { NAME_LABEL, networkLabel, podIdentityLabels, RESERVED } from '../../base/identity/index.ts';

@@ -29,9 +29,8 @@ function endpointMatchers(id: string): ((endpoint: api.Endpoint) => boolean)[] {
 /**
  * Returns all endpoints of one container, or a single endpoint. Throws UserError ENDPOINT_NOT_FOUND, or
  * ENDPOINT_AMBIGUOUS if `id` is the start of several container IDs.
- * @error ENDPOINT_NOT_FOUND A command names a container or an endpoint (a container's interface on a network) that
- * weir does not find. The container may be stopped, on another host, or on a network where no rules hold,
- * such as a bridge before `weir bridges on`.
+ * @error ENDPOINT_NOT_FOUND A command names a container or an endpoint that weir does not find. The container may be
+ * stopped, on another host, or on a network where no rules hold, such as a bridge before `weir bridges on`.
  * `weir endpoint list --all-hosts` shows the numbers of all endpoints and the names of their containers.
  */
 export function selectEndpoints(endpoints: api.Endpoint[], id: string): api.Endpoint[] {

@@ -1,7 +1,6 @@
 /**
- * Tells the services (../service/) when a container joins or leaves a network. A service is a load balancer in front of
- * containers, its backends, and must know which containers it can send connections to. A container becomes a backend of
- * each service that its labels declare, and of each service whose `--selector` matches it.
+ * Tells the services (../service/) when a container joins or leaves a network. A container becomes a backend of each
+ * service that its labels declare, and of each service whose `--selector` matches it.
  */
 import type { Log } from '../../base/core/index.ts';
 import type { Membership } from './contract.ts';

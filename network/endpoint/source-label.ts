@@ -42,7 +42,7 @@ function parseItem(item: string, gateways: readonly (string | undefined)[]): Cid
 export function parseSources(text: string, gateways: readonly (string | undefined)[]): Cidr[] {
   const items = text.split(/[\s,]+/).filter((item) => item !== '');
   if (items.length > MAX_ITEMS)
-    throw invalid(`it has more than ${MAX_ITEMS} items`, 'combine them into CIDRs');
+    throw invalid(`it has more than ${MAX_ITEMS} entries`, 'combine them into CIDRs');
   return items.map((item) => parseItem(item, gateways));
 }
 

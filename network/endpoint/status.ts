@@ -1,5 +1,5 @@
 /**
- * Tells the user in `weir status` whether all endpoints work. An endpoint is a container's interface on a weir network.
+ * Tells the user in `weir status` whether all endpoints work.
  */
 import type { api } from '../../base/core/index.ts';
 import type { Endpoints } from './endpoints.ts';

@@ -1,7 +1,7 @@
 /**
  * Error handling for the calls with which a runtime such as Docker connects a container to a network. Such a call has
  * several steps, and must not leave half of them done. So a failed step is either rolled back, or, if the call can
- * continue without it, logged and noted on the affected endpoints (the container's interfaces) for `weir status`.
+ * continue without it, logged and noted on the affected endpoints for `weir status`.
  */
 import { describeError, type Log } from '../../base/core/index.ts';
 import type { Endpoint } from './endpoint.ts';

@@ -1,7 +1,7 @@
 /**
  * Keeps all endpoints of this host, which are the interfaces of containers on weir networks. They are in the store, so
  * that the agent can restore them after a restart, and in memory, with indexes by address, container, label and
- * sandbox. A sandbox is a container's network namespace, identified by its path.
+ * sandbox. A sandbox, Docker's word for a network namespace, is identified by its path.
  *
  * ../datapath/endpoint/table.ts has the endpoints' state in the kernel.
  */
@@ -236,8 +236,8 @@ function hasLabel({ container }: Endpoint, label: string): boolean {
 }
 
 /**
- * @error ENDPOINT_UNKNOWN Docker or another runtime refers to an endpoint (a container's interface on a network) that
- * weir has no record of. Start the container again, which creates a new endpoint.
+ * @error ENDPOINT_UNKNOWN Docker or another runtime refers to an endpoint that weir has no record of. Start the
+ * container again, which creates a new endpoint.
  */
 function unknown(key: string): UserError {
   return new UserError('ENDPOINT_UNKNOWN', `endpoint ${key.slice(0, 12)} is not known to weir`, {

@@ -3,8 +3,7 @@
  * example is a Podman container with `weir.egress` that runs with `--network host`.
  *
  * A runtime has many ways to give a container a network without calling weir, so this file checks which network
- * namespace the container really has. A "guest" is a container that uses the namespace of another one, its "owner"
- * (guests.ts).
+ * namespace the container really has.
  */
 import { readFileSync, statSync } from 'node:fs';
 import { denyLabels, readPolicyTexts } from '../../policy/index.ts';

@@ -32,7 +32,7 @@ const CORRECTIONS: readonly Correction[] = [
   {
     since: 1,
     concerns: restrictsOtherPeers,
-    text: `${MAY_DENY_MORE}fromRequires and toRequires also restrict entities, CIDRs and items without a peer`,
+    text: `${MAY_DENY_MORE}fromRequires and toRequires also restrict entities, CIDRs and entries without a peer`,
   },
   {
     since: 1,

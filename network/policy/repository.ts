@@ -15,7 +15,7 @@ import {
   Changes,
   describeError,
   Disposables,
-  ExtensionSlot,
+  ExtensionPoint,
   HostError,
   isSameJson,
   Listeners,
@@ -76,7 +76,7 @@ export class PolicyRepository {
   #queue: Promise<unknown> = Promise.resolve();
   readonly #changes = new Changes();
   readonly #log: Log | undefined;
-  /** The shared store, which is the cluster's etcd; undefined on a single host. */
+  /** The shared store; undefined on a single host. */
   #shared: Store | undefined;
   /**
    * Revision of the last entry that this host has received from the shared store. It orders the changes of all hosts.
@@ -108,7 +108,7 @@ export class PolicyRepository {
   /** Called like `onCheck`, but also for a change with `force`. */
   readonly onRequire = new Listeners<[before: readonly Rule[], after: readonly Rule[]], Promise<void>>();
   /** Returns the rules that this host enforces in place of the stored ones, such as those without expired permissions. */
-  readonly narrowing = new ExtensionSlot<(rules: Rule[]) => Rule[]>('narrowing');
+  readonly narrowing = new ExtensionPoint<(rules: Rule[]) => Rule[]>('narrowing');
   /** Called directly before the target gets new rules. The change waits for the listeners, which never reject. */
   readonly onPrepare = new Listeners<[rules: readonly Rule[]], Promise<void>>();
   /** Called when the target has new rules. The change waits for the listeners, which never reject. */

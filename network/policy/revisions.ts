@@ -1,8 +1,7 @@
 /**
  * Remembers the recent versions of the policy, so that a flow can name the rule that decided it. An event from the
- * datapath has only a rule's number and a generation, and the policy may have changed by the time the agent reads it. A
- * revision is a version of the rules. A generation is the number under which the policy map has their entries
- * (network/datapath/policy/map.ts).
+ * datapath has only a rule's number and a generation, and the policy may have changed by the time the agent reads it.
+ * The policy map has the entries of a revision under a generation (network/datapath/policy/map.ts).
  */
 import type { Rule } from '../../policy/index.ts';
 

@@ -3,8 +3,7 @@
  * "pending", and this file ends it in one of three ways: `weir policy confirm` keeps it, `weir policy rollback`
  * restores the former rules, and so does the end of the 60 seconds.
  *
- * A revision is a numbered version of the policy. `kept` is this host's stored copy of the former revision and of the
- * deadline (pending.ts).
+ * `kept` is this host's stored copy of the former revision and of the deadline (pending.ts).
  */
 import { type api, describeError, isSameJson, type Log, UserError } from '../../base/core/index.ts';
 import type { Kept, PendingChange } from './pending.ts';

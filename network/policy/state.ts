@@ -1,7 +1,7 @@
 /**
- * The format in which the rules of `weir policy import` are stored with their revision (version number), both on this
- * host and in the shared store, which is the cluster's etcd. Another host, perhaps with a newer version of weir, may
- * have written the value in etcd, so the functions here parse its rules again before they are used.
+ * The format in which the rules of `weir policy import` are stored with their revision, both on this host and in the
+ * shared store. Another host, perhaps with a newer version of weir, may have written the value in etcd, so the
+ * functions here parse its rules again before they are used.
  */
 import { parsePolicy, type Rule } from '../../policy/index.ts';
 import { parseIfLarge } from './large-files.ts';

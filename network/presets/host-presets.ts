@@ -1,7 +1,5 @@
 /**
- * Keeps the presets of this host. A preset is a named list of destinations, so that a user can allow all that a tool
- * needs with a label such as `weir.egress=@npm`. Some come with weir, and the user can add or replace presets with
- * files in a folder.
+ * Keeps the presets of this host. Some come with weir, and the user can add or replace presets with files in a folder.
  *
  * This file reads that folder again on `refresh`, so that an edit applies to running containers. A preset that cannot
  * be read or enforced allows nothing.

@@ -1,7 +1,7 @@
 /**
- * Reads a folder of presets, either the built-in ones or the user's. A preset is a named list of egress entries: the
- * file `npm.txt` is the preset `@npm`. This file only reads the texts. What cannot be read is returned as a problem
- * instead of being thrown, so that `weir status` can show it.
+ * Reads a folder of presets, either the built-in ones or the user's. The file `npm.txt` is the preset `@npm`. This file
+ * only reads the texts. What cannot be read is returned as a problem instead of being thrown, so that `weir status` can
+ * show it.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,7 +1,6 @@
 /**
- * The API routes of `weir preset list` and `show`, and the line `presets` of `weir status`. A preset is a named list of
- * destinations that a container may reach, as in `weir.egress=@npm`. A preset that is missing or broken allows nothing,
- * so this file finds the containers that use each one, and warns about those that do not work.
+ * The API routes of `weir preset list` and `show`, and the line `presets` of `weir status`. A preset that is missing or
+ * broken allows nothing, so this file finds the containers that use each one, and warns about those that do not work.
  */
 import { type api, describeError, type Routes, UserError } from '../../base/core/index.ts';
 import { type Preset, presetVersion } from '../../policy/index.ts';

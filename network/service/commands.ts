@@ -1,7 +1,6 @@
 /**
- * Carries out `weir service create`, `update` and `delete` in the agent. A service is a load balancer with a virtual
- * address and a DNS name in front of containers. These commands manage definitions: a definition is one port of a
- * service with its settings.
+ * Carries out `weir service create`, `update` and `delete` in the agent. These commands manage definitions: a
+ * definition is one port of a service with its settings.
  *
  * Container labels, Swarm or another cluster can declare the same service, which means to ask for it to exist, and a
  * command cannot change their part. So a command that would have no effect for this reason fails with an error that

@@ -1,11 +1,9 @@
 /**
- * The interfaces through which the code for services uses the datapath (weir's BPF programs), the address allocator and
- * the store. The agent passes the real implementations, and tests pass fakes.
+ * The interfaces through which the code for services uses the datapath, the address allocator and the store. The agent
+ * passes the real implementations, and tests pass fakes.
  *
- * A service is a load balancer with a virtual address in front of containers, its backends. It can also be published on
- * ports of the host, or on a floating address, which can move between hosts. A host "relays" a client of such a port
- * when it forwards the client to a backend on another host. A network group is a set of networks whose containers reach
- * each other without rules. A mesh is a group of connected clusters, which are each other's "peers".
+ * A service can also be published on ports of the host, or on a floating address. A host "relays" a client of such a
+ * port when it forwards the client to a backend on another host.
  */
 
 export type Protocol = 'tcp' | 'udp' | 'sctp';

@@ -1,10 +1,10 @@
 /**
- * Knows which services should exist now. A service is a load balancer in front of containers, its backends. Three
- * sources can ask for one, or "declare" it: container labels such as `weir.service=web:80`, `weir service create`, and
- * Docker Swarm (sources/). This file merges them, so that the registry (registry.ts) can get the ports and backends of
- * a service, and the services of a container, without knowing the sources.
+ * Knows which services should exist now. Three sources can ask for a service, or "declare" it: container labels such as
+ * `weir.service=web:80`, `weir service create`, and Docker Swarm (sources/). This file merges them, so that the
+ * registry (registry.ts) can get the ports and backends of a service, and the services of a container, without knowing
+ * the sources.
  *
- * A member is a container on one network. A definition is a port that `weir service create` has set.
+ * A definition is a port that `weir service create` has set.
  */
 import type { Member, Records } from './contract.ts';
 import { DefinitionSource } from './sources/definition-source.ts';

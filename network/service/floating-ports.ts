@@ -1,15 +1,14 @@
 /**
- * Publishes services (load balancers in front of containers) on a single address instead of all addresses of the host.
- * With `weir.publish=lan:80:80`, for example, the service gets a floating address, one that can move between hosts,
- * from the range named "lan". With `weir.publish=192.168.1.245:80:80`, the user names the address, which may also be an
- * ordinary one of the host. The field `on` has that first part of the label.
+ * Publishes services on a single address instead of all addresses of the host. With `weir.publish=lan:80:80`, for
+ * example, the service gets a floating address, one that can move between hosts, from the range named "lan". With
+ * `weir.publish=192.168.1.245:80:80`, the user names the address, which may also be an ordinary one of the host. The
+ * field `on` has that first part of the label.
  *
  * This file finds the address for each such port, refuses a port that conflicts with another service, and explains in
  * `weir status` why a port does not work.
  *
  * An `Entry` is one such port. It is "remote" if only containers of other hosts ask for it, and "in force" if the
- * datapath has it now. A frontend is an address with a port. It is `bound` if the address is an ordinary one of this
- * host.
+ * datapath has it now. A frontend is `bound` if its address is an ordinary one of this host.
  */
 import { describeError, ipFamily, Listeners, parseCidr, UserError } from '../../base/core/index.ts';
 import type { BalancedPort, FloatingAddresses, FloatingService, Networks, PortProtocol } from './contract.ts';

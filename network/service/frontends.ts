@@ -1,7 +1,7 @@
 /**
- * Keeps a service (a load balancer) reachable when one of its frontends cannot be used. A frontend is an address or
- * port at which clients reach the service. The datapath refuses a service's port as a whole if one frontend is taken,
- * so the functions here write the port with only some of its frontends.
+ * Keeps a service (a load balancer) reachable when one of its frontends cannot be used. The datapath refuses a
+ * service's port as a whole if one frontend is taken, so the functions here write the port with only some of its
+ * frontends.
  *
  * For example, a service is published on the host's ports 80 and 8080, and another process has 8080. The service then
  * still works on port 80 and on its virtual address. A frontend is "in force" if the datapath has it now.

@@ -4,8 +4,7 @@
  * conflict is an error for the user instead of a port that does not work.
  *
  * The check can also change something: if the other service has the port only because containers of other hosts ask for
- * it, that service loses the port on this host. A member is a container on one network, and `known` has the stored
- * services.
+ * it, that service loses the port on this host. `known` has the stored services.
  */
 import { UserError } from '../../base/core/index.ts';
 import type { Networks } from './contract.ts';

@@ -1,7 +1,7 @@
 /**
- * Gives each service a virtual address that stays the same while its containers come and go. A service is a load
- * balancer in front of containers. It is "declared" while a container label, `weir service create` or Docker Swarm asks
- * for it, and "known" while this file has it in the store, with its addresses.
+ * Gives each service a virtual address that stays the same while its containers come and go. A service is "declared"
+ * while a container label, `weir service create` or Docker Swarm asks for it, and "known" while this file has it in the
+ * store, with its addresses.
  *
  * A service stays known when nothing declares it any more, so that it has the same address when its containers are
  * created again. It is deleted, and its addresses are released, by `weir service delete`, with its network, or by

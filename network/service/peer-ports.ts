@@ -1,7 +1,7 @@
 /**
- * Lets a service (a load balancer) fail over to another cluster. In a mesh, a group of connected weir clusters, the
- * other clusters ("peers") report the ports and the backend containers of their services, and this file keeps these in
- * memory. A service uses such backends while it has no healthy one in this cluster.
+ * Lets a service (a load balancer) fail over to another cluster. In a mesh, the peers report the ports and the backend
+ * containers of their services, and this file keeps these in memory. A service uses such backends while it has no
+ * healthy one in this cluster.
  *
  * They are kept apart from what this cluster's labels and commands declare, and do not count as such a declaration.
  */

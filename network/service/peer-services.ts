@@ -1,6 +1,6 @@
 /**
- * Lets containers use the services (load balancers) of other clusters. In a mesh, a group of connected weir clusters,
- * the other clusters ("peers") report their services, and this file applies the reports.
+ * Lets containers use the services (load balancers) of other clusters. In a mesh, the peers report their services, and
+ * this file applies the reports.
  *
  * If this cluster has the same service, their backends are added to it. If only another cluster has a service, say
  * `web`, it is created here with an address and the DNS name `web.weir`. It does not get the plain name `web`.

@@ -1,8 +1,7 @@
 /**
- * Writes the ports of services (load balancers in front of containers) to the datapath, weir's BPF maps, if they have
- * changed. A service's port can also be published on ports of the host, and several services may ask for the same host
- * port. This file gives it to the first one, its owner, and passes it to the next when the owner releases it. It also
- * records why a port could not be written, for `weir status`.
+ * Writes the ports of services to the datapath if they have changed. A service's port can also be published on ports of
+ * the host, and several services may ask for the same host port. This file gives it to the first one, its owner, and
+ * passes it to the next when the owner releases it. It also records why a port could not be written, for `weir status`.
  *
  * A port key identifies one port of a service, such as "NETWORK-ID/web:80/tcp"; the service's key is the part before
  * the last colon. Ports in `floating` and `bound` are published on a single address. A port is "in force" if the

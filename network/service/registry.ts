@@ -1,18 +1,17 @@
 /**
- * Keeps the services of this host. A service is a load balancer in front of containers, its backends: containers come
- * and go, but clients need an address that stays. Several independent sources can ask for the same service, or
- * "declare" it: container labels, `weir service create` (whose ports are called definitions) and Docker Swarm. Other
- * clusters can add backends.
+ * Keeps the services of this host. Containers come and go, but the clients of a service need an address that stays.
+ * Several independent sources can ask for the same service, or "declare" it: container labels, `weir service create`
+ * (whose ports are called definitions) and Docker Swarm. Other clusters can add backends.
  *
  * `Declarations` has what the sources declare now, `KnownServices` stores each service with its addresses, and
  * `BackendStates` has the health of the backends. `ServiceWriter` combines the three and writes the result to the
- * datapath, weir's BPF maps. This file coordinates them: changes run one at a time, and a change that fails is undone.
+ * datapath. This file coordinates them: changes run one at a time, and a change that fails is undone.
  *
  * For example, the first container with `weir.service=web:80` creates the service and reserves its address. The
  * container is `starting`, and gets connections once it is `healthy`. After the last container has left, port 80
  * refuses connections, and the service keeps its address for a day, unless its subnet runs out of addresses.
  *
- * A member is a container on one network; its `node` is set if it runs on another host.
+ * The `node` of a member is set if it runs on another host.
  */
 import {
   type Clock,

@@ -1,7 +1,7 @@
 /**
- * Decides when an unused service is removed, so that its virtual address returns to the subnet. A service is a load
- * balancer in front of containers. It is unused when nothing "declares" it any more: no container label, no `weir
- * service create`, no task of Docker Swarm and no other cluster.
+ * Decides when an unused service is removed, so that its virtual address returns to the subnet. A service is unused
+ * when nothing "declares" it any more: no container label, no `weir service create`, no task of Docker Swarm and no
+ * other cluster.
  *
  * An ordinary service keeps its address for a day, so that it has the same one when its containers are created again.
  * It is removed earlier if its subnet runs out of addresses. The services of a removed network, and those of Docker

@@ -1,11 +1,11 @@
 /**
- * Decides which services (load balancers in front of containers) get a virtual address on this host, and which of their
- * ports are stored. `known` (known-services.ts) then stores the service and reserves the address. `declared` has the
- * ports that labels, commands and other clusters ("peers") ask for now.
+ * Decides which services get a virtual address on this host, and which of their ports are stored. `known`
+ * (known-services.ts) then stores the service and reserves the address. `declared` has the ports that labels, commands
+ * and other clusters ("peers") ask for now.
  *
- * Not every service gets an address. The addresses of a cluster-wide network come from a slice, a block of its subnet
- * that belongs to one host (cluster/claims/slices.ts). A host that does not use the network takes no slice. So on that
- * host, the network's services have no virtual address, and work only through their published ports.
+ * Not every service gets an address. The addresses of a cluster-wide network come from a slice
+ * (cluster/claims/slices.ts). A host that does not use the network takes no slice. So on that host, the network's
+ * services have no virtual address, and work only through their published ports.
  */
 import { describeError, type Log, UserError } from '../../base/core/index.ts';
 import type { Networks } from './contract.ts';

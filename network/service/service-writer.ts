@@ -1,8 +1,7 @@
 /**
- * Makes services work: writes them to the load balancer in weir's BPF maps (the datapath), and their names to its DNS
- * map. A service is a virtual address in front of containers, its backends. For each one, this file combines the stored
- * addresses (`known`), the ports and backends that labels and commands ask for now (`declared`), and the health of
- * those backends (`states`). The registry (registry.ts) calls it after each change.
+ * Makes services work: writes them to the load balancer in the datapath, and their names to its DNS map. For each
+ * service, this file combines the stored addresses (`known`), the ports and backends that labels and commands ask for
+ * now (`declared`), and the health of those backends (`states`). The registry (registry.ts) calls it after each change.
  *
  * It also lists the result for `weir service list`, and the ports that could not be published for `weir status`. A host
  * port is published on all addresses of the host, and a `floating` one on a single address.

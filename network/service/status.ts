@@ -1,7 +1,7 @@
 /**
  * Builds the line `services` of `weir status`, which tells the user whether published ports work. It covers the ports
- * of `docker run -p` and those of services, weir's load balancers. It also names the services that currently send their
- * connections to another cluster, because they have no usable backend in this one.
+ * of `docker run -p` and those of services. It also names the services that currently send their connections to another
+ * cluster, because they have no usable backend in this one.
  */
 import type { api } from '../../base/core/index.ts';
 import type { ServiceRegistry } from './registry.ts';

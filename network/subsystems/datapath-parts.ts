@@ -2,9 +2,8 @@
  * Defines four small subsystems, which are parts that the agent starts and stops: the DNS names that BPF programs
  * answer, the checksum guard, the redirect to the L7 proxies, and the traffic counters.
  *
- * Each is built on the datapath, weir's loaded BPF programs and maps, but only some features use it, and the forwarding
- * of packets does not depend on it. So they are separate from `datapathSubsystem`, and a feature lists those that it
- * uses in its `needs`.
+ * Each is built on the datapath, but only some features use it, and the forwarding of packets does not depend on it. So
+ * they are separate from `datapathSubsystem`, and a feature lists those that it uses in its `needs`.
  */
 import { defineSubsystem } from '../../base/feature/index.ts';
 import { ChecksumGuard, NameMap, RequestRedirect, Traffic } from '../datapath/index.ts';

@@ -1,7 +1,7 @@
 /**
- * The subsystem that opens the datapath, weir's BPF programs and maps in the kernel. It translates the agent's settings
- * into the datapath's options, and updates the datapath when networks, the mesh or presets change. The datapath keeps
- * forwarding and enforcing rules after the agent has stopped.
+ * The subsystem that opens the datapath. It translates the agent's settings into the datapath's options, and updates
+ * the datapath when networks, the mesh or presets change. The datapath keeps forwarding and enforcing rules after the
+ * agent has stopped.
  */
 import type { Subsystem } from '../../base/core/index.ts';
 import { afterPredecessor, defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';

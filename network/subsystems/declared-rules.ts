@@ -1,7 +1,7 @@
 /**
  * The subsystems for rules that do not come from `weir policy import`. These are the rules in container labels and
  * network options (`weir.ingress`, `weir.egress`), the presets such as `@npm` that those rules name, and the rules of
- * guests. A guest is a container that uses another container's network namespace (network/endpoint/guests.ts).
+ * guests.
  */
 import { backgroundTasks } from '../../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';

@@ -1,8 +1,7 @@
 /**
- * The parts of the agent (subsystems) that connect containers to networks, for every container runtime. An endpoint is
- * a container's interface on one weir network, and `Endpoints` (../endpoint/) manages them. This file only wires that
- * class to the store, the identities (the numbers that stand for sets of labels), the datapath, the services and the
- * extensions of features. When the agent starts, it restores the endpoints of running containers.
+ * The parts of the agent (subsystems) that connect containers to networks, for every container runtime. `Endpoints`
+ * (../endpoint/) manages the endpoints. This file only wires that class to the store, the identities, the datapath, the
+ * services and the extensions of features. When the agent starts, it restores the endpoints of running containers.
  */
 import { BugError, type Comparison, monotonicClock } from '../../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';

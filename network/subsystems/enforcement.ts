@@ -1,6 +1,6 @@
 /**
  * Completes a start of the agent without interrupting running containers. While the agent restores its state, the
- * datapath (weir's BPF programs and maps) keeps working with the entries that the previous agent process has left.
+ * datapath keeps working with the entries that the previous agent process has left.
  *
  * `enforcementSubsystem` then switches over: it puts the restored endpoints, services and policy into force, and
  * removes every other entry as leaked. So each subsystem (part of the agent) that restores entries in the datapath must

@@ -1,6 +1,5 @@
 /**
- * The part of the agent that allocates identities. An identity is the number that stands for a set of container labels,
- * and the BPF programs apply rules by that number.
+ * The part of the agent that allocates identities.
  *
  * This subsystem loads the stored identities when the agent starts, and periodically releases those that no container
  * uses. In a cluster, a host claims numbers in etcd. After etcd has failed, a second task probes whether it answers

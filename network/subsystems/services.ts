@@ -1,8 +1,7 @@
 /**
- * The part of the agent that runs services, weir's load balancers in front of containers. ../service/ has their logic.
- * This file connects it to the store, to the address allocator for virtual addresses, and to the BPF maps that balance
- * connections and answer DNS names. It also provides `weir service create`, `update` and `delete` to the API, and the
- * line `services` of `weir status`.
+ * The part of the agent that runs services. ../service/ has their logic. This file connects it to the store, to the
+ * address allocator for virtual addresses, and to the BPF maps that balance connections and answer DNS names. It also
+ * provides `weir service create`, `update` and `delete` to the API, and the line `services` of `weir status`.
  */
 import { ipFamily } from '../../base/core/index.ts';
 import { BugError, type Checks } from '../../base/core/index.ts';

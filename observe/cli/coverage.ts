@@ -1,7 +1,7 @@
 /**
  * Tells the user of `weir top` and `weir policy suggest` whether the result is based on all the requested time. Both
- * commands read the "history", in which each host keeps its past traffic. A host may have started later, have deleted
- * older data, have gaps, or not answer. Without these lines, such an incomplete result would look complete.
+ * commands read the traffic history. A host may have started later, have deleted older data, have gaps, or not answer.
+ * Without these lines, such an incomplete result would look complete.
  *
  * Hosts with the same cause share a line, such as "the observations of host a cover only the last …: the history begins
  * then".

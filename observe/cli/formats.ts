@@ -1,7 +1,6 @@
 /**
- * Formats flows for `weir observe`: as one line each (`compact`), as a block each (`dict`), as a table, or as JSON. A
- * flow is the record of a connection, dropped packet, DNS query or request. The formats follow those of `hubble
- * observe`, Cilium's command for flows.
+ * Formats flows for `weir observe`: as one line each (`compact`), as a block each (`dict`), as a table, or as JSON. The
+ * formats follow those of `hubble observe`, Cilium's command for flows.
  */
 import { hostPort, inCluster, isUnmatched } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';

@@ -1,6 +1,5 @@
 /**
- * Asks the agent for the "history": the totals of past traffic that the hosts keep for each combination of client,
- * server, port and verdict. `weir top` and the web page of `weir ui` show them.
+ * Asks the agent for the traffic history. `weir top` and the web page of `weir ui` show them.
  */
 import { type ApiRequest, type Client, CommandError } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';

@@ -1,7 +1,7 @@
 /**
- * Implements `weir observe --input-file`, with which a user searches saved "flows" without a running agent. A flow is
- * the record of a connection, dropped packet, DNS query or request. The files have one JSON object on each line, and
- * come from the setting `flow-file` or from `weir observe -o json`. A damaged line is reported and skipped.
+ * Implements `weir observe --input-file`, with which a user searches saved flows without a running agent. The files
+ * have one JSON object on each line, and come from the setting `flow-file` or from `weir observe -o json`. A damaged
+ * line is reported and skipped.
  */
 import { createReadStream, existsSync, statSync } from 'node:fs';
 import { addAbortSignal } from 'node:stream';

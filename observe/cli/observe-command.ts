@@ -1,6 +1,6 @@
 /**
- * Defines the options of `weir observe`, which prints "flows": the recorded connections, dropped packets, DNS queries
- * and requests of all hosts. The work is in observe.ts, which is loaded only when this command runs.
+ * Defines the options of `weir observe`, which prints flows of all hosts. The work is in observe.ts, which is loaded
+ * only when this command runs.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Context } from '../../base/command/index.ts';

@@ -1,7 +1,6 @@
 /**
  * Implements `weir observe`, with which a user sees what containers have connected to, and what was denied. It gets
- * "flows", the records of connections, dropped packets, DNS queries and requests, from the agent or from files, and
- * prints them as text or JSON.
+ * flows from the agent or from files, and prints them as text or JSON.
  *
  * The stream also has notices, which say that events were lost or that a host does not answer. They go to standard
  * error. A "record" is a flow or a notice.

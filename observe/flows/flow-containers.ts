@@ -3,8 +3,7 @@
  * its name. It knows the containers of this host and those of other hosts ("remotes"). Events are read with a delay, so
  * it remembers stopped containers for a few seconds; otherwise the last events of a short job would have no name.
  *
- * An "endpoint" is a container's interface on this host, and its `owner` is that container. Events name an endpoint by
- * its number, and have 0 for any other end. An "identity" is the number that stands for a container's labels in policy.
+ * Events name an endpoint by its number, and have 0 for any other end.
  */
 import { labelWithoutCredentials } from '../../base/core/index.ts';
 import { labelledCluster } from '../../base/identity/index.ts';

@@ -1,6 +1,6 @@
 /**
- * Keeps this host's newest "flows" in memory, for `weir observe`, the web page of `weir ui` and the clients of Hubble's
- * API. A flow is the record of a connection, dropped packet, DNS query or request.
+ * Keeps this host's newest flows in memory, for `weir observe`, the web page of `weir ui` and the clients of Hubble's
+ * API.
  *
  * A flow is added in two parts: the `kind`, with the names that it shares with similar flows, and its own `occurrence`,
  * with its time and source port (occurrence.ts). Flows are numbered. A reader holds only the number of its next flow,

@@ -1,6 +1,6 @@
 /**
- * Turns the DNS queries of containers into "flows", the records that `weir observe` shows, without looking up the names
- * and labels of client and server again for each query.
+ * Turns the DNS queries of containers into flows, without looking up the names and labels of client and server again
+ * for each query.
  *
  * What it builds and caches is the flow's "kind": everything except the time and the source port (../occurrence.ts).
  * For example, if a container resolves `db` a hundred times with the same answer, all these flows share one kind. The

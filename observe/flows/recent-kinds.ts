@@ -1,6 +1,6 @@
 /**
- * Makes it cheap to record "flows", the entries that `weir observe` shows for connections, drops and requests. A host
- * can have tens of thousands of them a second, and looking up and storing names and labels for each would be too slow.
+ * Makes it cheap to record flows. A host can have tens of thousands of them a second, and looking up and storing names
+ * and labels for each would be too slow.
  *
  * So similar events share one "kind": everything about a flow except its time, source port, HTTP path and latency. This
  * file caches the recent kinds in a hash table of 8,192 cells. The agent reads events in batches, within which no

@@ -1,6 +1,6 @@
 /**
- * Decides which events become "flows", the records that `weir observe` shows, and adds these to the log: one for each
- * new connection, dropped packet, DNS query and request.
+ * Decides which events become flows, and adds these to the log: one for each new connection, dropped packet, DNS query
+ * and request.
  *
  * The datapath can report one packet twice, but the user should see it once. A connection between two containers of
  * this host has the verdict of the client's egress rules, and then the verdict of the server's ingress rules or a drop.

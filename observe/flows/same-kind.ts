@@ -1,7 +1,6 @@
 /**
- * Decides whether two events are so similar that their "flows", the records that `weir observe` shows, can share one
- * cached "kind". A kind is the part of a flow with all names and labels, which is too slow to build for each of
- * thousands of events a second (recent-kinds.ts).
+ * Decides whether two events are so similar that their flows can share one cached "kind". A kind is the part of a flow
+ * with all names and labels, which is too slow to build for each of thousands of events a second (recent-kinds.ts).
  *
  * Two events can share it if they differ only in time, ports, HTTP path and latency. If a field were not compared here,
  * a flow would show the value of an earlier event. The hashes choose the cell in the cache; they need not cover every

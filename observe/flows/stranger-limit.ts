@@ -1,7 +1,7 @@
 /**
- * Keeps a port scan or a flood from the internet from overloading the agent's recording of "flows", the entries that
- * `weir observe` shows. It limits how many are recorded each second for "strangers": clients that the host firewall
- * denies, and that are not containers of this host. The traffic itself is not affected.
+ * Keeps a port scan or a flood from the internet from overloading the agent's recording of flows. It limits how many
+ * are recorded each second for "strangers": clients that the host firewall denies, and that are not containers of this
+ * host. The traffic itself is not affected.
  *
  * The host firewall is enforced in two places: by an nftables table, and by the eBPF datapath for packets that bypass
  * netfilter. The table limits its own reports, so this limit is for the denials that the datapath reports.

@@ -1,12 +1,11 @@
 /**
  * Counts this host's traffic for the history, from which `weir top` and `weir ui` show who has talked to whom. The
- * history keeps only totals for each "edge": a combination of client, server, protocol, port and verdict (allowed,
- * denied, or audited: denied by the rules, but not enforced). This file finds the edge to which traffic belongs, and
- * adds to its `Row` in an `EdgeTable`.
+ * history keeps only totals for each edge. This file finds the edge to which traffic belongs, and adds to its `Row` in
+ * an `EdgeTable`.
  *
- * Connections and bytes come from the counters of the datapath, weir's eBPF programs (`addTraffic`). Requests and
- * denials come from flows: events that each report one packet or request (`addFlow`). A flow arrives in two parts: its
- * `kind`, which similar flows share, and its `occurrence`, which has the time, the HTTP path and the latency.
+ * Connections and bytes come from the counters of the datapath (`addTraffic`). Requests and denials come from flows:
+ * events that each report one packet or request (`addFlow`). A flow arrives in two parts: its `kind`, which similar
+ * flows share, and its `occurrence`, which has the time, the HTTP path and the latency.
  */
 import { ABSENCE_DROP_REASONS, type api } from '../../base/core/index.ts';
 import { CtState } from '../../bpf/index.ts';

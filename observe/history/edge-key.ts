@@ -1,7 +1,7 @@
 /**
  * Encodes the keys under which the history sums up traffic for `weir top` and `weir ui`. The history has totals for
- * each "edge": a combination of client, server, protocol, port and verdict. The client and the server are its "ends".
- * An end is a service, a container, a host or something outside, so all replicas of a service count as one.
+ * each edge. The client and the server of an edge are its "ends". An end is a service, a container, a host or something
+ * outside, so all replicas of a service count as one.
  *
  * Ends and keys are text, which files and other hosts use too. An end is its kind, name, project and cluster on
  * separate lines, the last two only if needed. For example, the service `web` of the Compose project `shop` is

@@ -1,7 +1,6 @@
 /**
  * A table of traffic totals for one span of time (a period), from which `weir top` and `weir ui` show who has talked to
- * whom. It has one row for each "edge": a combination of client, server, protocol, port and verdict, and for a denial
- * also its cause. The row's key encodes these (edge-key.ts).
+ * whom. It has one row for each edge, and for a denial also for each cause. The row's key encodes these (edge-key.ts).
  *
  * Containers can cause any number of edges, so the rows are limited. When a limit is reached, traffic is not discarded,
  * but counted in a less specific row: without its cause, port, server or client. So the sums stay correct. For example,

@@ -1,7 +1,7 @@
 /**
  * Keeps the history of this host's traffic across restarts, so that users can see later who has talked to whom. It has
  * three parts:
- * - For `weir top` and `weir ui`, the totals of each "edge": a combination of client, server, port and verdict.
+ * - For `weir top` and `weir ui`, the totals of each edge.
  * - For suggesting rules, the distinct connections that were seen (`ConnectionLog`), which this file only saves and
  *   loads.
  * - The timeline: when the history begins, and where it has gaps.
@@ -64,7 +64,7 @@ export interface HistoryOptions extends EdgeCounterOptions {
   connections: ConnectionLog;
   /** Returns the function that gives connections their DNS names, as they are known now. */
   withNames: () => WithNames;
-  /** Returns what weir's eBPF programs (the datapath) have counted since the last call. */
+  /** Returns what the datapath has counted since the last call. */
   takeTraffic: () => readonly Traffic[];
   now: () => number;
   log: Log;

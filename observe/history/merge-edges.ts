@@ -1,8 +1,7 @@
 /**
- * Merges the traffic totals of all hosts into the one list of edges that `weir top` and `weir ui` show. An "edge" is a
- * combination of client, server, protocol, port and verdict, for which traffic is summed. The client and the server are
- * its "ends". A "link" is the same without the verdict, so it has up to three edges: allowed, denied and audited
- * (denied by the rules, but not enforced).
+ * Merges the traffic totals of all hosts into the one list of edges that `weir top` and `weir ui` show. The client and
+ * the server of an edge are its "ends". A "link" is the same without the verdict, so it has up to three edges: allowed,
+ * denied and audited (denied by the rules, but not enforced).
  *
  * Traffic between two hosts is counted by both, so adding their rows would count it twice. Each row therefore records
  * whether its host had the client or the server. For each group of columns, the side with the larger count is used. The

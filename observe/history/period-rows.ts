@@ -1,13 +1,13 @@
 /**
  * Reads and writes one file of the traffic history, and adds such files up quickly for `weir top` and `weir ui`. A file
- * covers one span of time, its "period". It has a row of totals for each "edge" (client, server, port and verdict),
- * which the row's key encodes. After a line of JSON come the totals of all rows as little-endian doubles, and then
- * their keys in UTF-8, separated by zero bytes. The rows are sorted by key.
+ * covers one span of time, its "period". It has a row of totals for each edge, which the row's key encodes. After a
+ * line of JSON come the totals of all rows as little-endian doubles, and then their keys in UTF-8, separated by zero
+ * bytes. The rows are sorted by key.
  *
- * To add a row, `addTo` needs its "slot": the position of that edge's totals in `RowSums`. A month has millions of
+ * To add a row, `addTo` needs the position of that edge's totals in `RowSums`. A month has millions of
  * rows, and decoding and looking up each key would be slow. But most periods have the same edges as the one before. So
  * `addTo` compares the bytes of a run of keys at once with the keys of the previous period, and if they are equal,
- * reuses that period's slots. The run doubles after each match, from 1 to 256 keys, and starts again at 1 after a
+ * reuses that period's positions. The run doubles after each match, from 1 to 256 keys, and starts again at 1 after a
  * mismatch. Only keys that differ are searched for their end, decoded and looked up.
  */
 import type { Steps } from '../../base/core/index.ts';
@@ -28,10 +28,10 @@ interface Header {
   flows: (string | null)[];
 }
 
-/** A period, and for each of its rows the slot of the sums to which it was added. */
+/** A period, and for each of its rows the position of the sums to which it was added. */
 export interface AddedPeriod {
   period: PeriodRows;
-  slots: Uint32Array;
+  positions: Uint32Array;
   /** Frees the memory of both, after which they are unusable. */
   free: () => void;
 }
@@ -113,14 +113,14 @@ export class PeriodRows {
    * Throws before it adds anything if the file has more or fewer keys than rows.
    */
   *addTo(sums: RowSums, former?: AddedPeriod): Steps<AddedPeriod> {
-    const slots = yield* this.#findSlots(sums, former);
+    const positions = yield* this.#findPositions(sums, former);
     former?.free();
-    for (let at = 0; at < slots.length; at += ROWS_PER_STEP) {
-      this.#addRows(sums, slots, at, Math.min(at + ROWS_PER_STEP, slots.length));
+    for (let at = 0; at < positions.length; at += ROWS_PER_STEP) {
+      this.#addRows(sums, positions, at, Math.min(at + ROWS_PER_STEP, positions.length));
       yield;
     }
-    const memory = [this.#keys, this.#starts, slots];
-    return { period: this, slots, free: () => memory.forEach(({ buffer }) => free(buffer)) };
+    const memory = [this.#keys, this.#starts, positions];
+    return { period: this, positions, free: () => memory.forEach(({ buffer }) => free(buffer)) };
   }
 
   #row(key: string, at: number): Row {
@@ -132,28 +132,28 @@ export class PeriodRows {
     return typeof flow === 'string' ? [key, totals, flow] : [key, totals];
   }
 
-  /** Returns the slot of each row. Both periods are sorted by key, so it walks through them side by side. */
-  *#findSlots(sums: RowSums, former: AddedPeriod | undefined): Steps<Uint32Array> {
+  /** Returns the position of each row. Both periods are sorted by key, so it walks through them side by side. */
+  *#findPositions(sums: RowSums, former: AddedPeriod | undefined): Steps<Uint32Array> {
     const { rows } = this.#header;
-    const [formerSlots, slots] = [former?.slots ?? new Uint32Array(), new Uint32Array(rows)];
+    const [formerPositions, positions] = [former?.positions ?? new Uint32Array(), new Uint32Array(rows)];
     // `next` is the row of the previous period whose key is expected next, and `run` the number of keys to compare.
     for (let [at, next, run] = [0, 0, 1]; at < rows;) {
-      const count = Math.min(run, rows - at, formerSlots.length - next);
+      const count = Math.min(run, rows - at, formerPositions.length - next);
       if (former !== undefined && count > 0 && this.#takeSameKeys(at, former.period, next, count)) {
-        slots.set(formerSlots.subarray(next, (next += count)), at);
+        positions.set(formerPositions.subarray(next, (next += count)), at);
         at += count;
         run = Math.min(2 * run, LONGEST_RUN);
       } else if (count > 1) run = 1;
       else {
         // This key is not the expected one. Look it up, and skip the previous period's keys up to it.
         const key = this.#takeKey(at);
-        slots[at++] = sums.slotOf(key);
-        while (next < formerSlots.length && sums.rowAt(formerSlots[next]!)[0] <= key) next++;
+        positions[at++] = sums.positionOf(key);
+        while (next < formerPositions.length && sums.rowAt(formerPositions[next]!)[0] <= key) next++;
       }
       yield;
     }
     if (this.#starts[rows] !== this.#keys.length + 1) throw new Error(MISSING);
-    return slots;
+    return positions;
   }
 
   /** Returns the key of a row, and notes where the next one starts. */
@@ -182,18 +182,19 @@ export class PeriodRows {
   }
 
   /**
-   * Adds the rows from `first` to before `end` to their slots. The first columns keep their maximum instead of a sum.
+   * Adds the rows from `first` to before `end` to their positions. The first columns keep their maximum instead of a
+   * sum.
    */
-  #addRows(sums: RowSums, slots: Uint32Array, first: number, end: number): void {
+  #addRows(sums: RowSums, positions: Uint32Array, first: number, end: number): void {
     const { columns, flows } = this.#header;
     const doubles = this.#doubles;
     const { values } = sums;
     const [used, maxColumns] = [Math.min(columns, COLUMNS), Math.min(columns, FIRST_SUM)];
     for (let at = first; at < end; at++) {
       const from = at * columns * DOUBLE;
-      const to = slots[at]! * COLUMNS;
+      const to = positions[at]! * COLUMNS;
       const flow = at < flows.length ? flows[at] : undefined;
-      if (typeof flow === 'string') sums.keepNewerFlow(slots[at]!, flow, doubles.getFloat64(from, true));
+      if (typeof flow === 'string') sums.keepNewerFlow(positions[at]!, flow, doubles.getFloat64(from, true));
       for (let column = 0; column < maxColumns; column++) {
         const value = doubles.getFloat64(from + column * DOUBLE, true);
         if (value > values[to + column]!) values[to + column] = value;

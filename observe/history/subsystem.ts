@@ -1,10 +1,9 @@
 /**
- * Runs the traffic history (history.ts) inside the agent, weir's daemon. It collects and saves this host's totals on
- * timers, and serves the API route from which `weir top` and `weir ui` show who has talked to whom.
+ * Runs the traffic history (history.ts) inside the agent. It collects and saves this host's totals on timers, and
+ * serves the API route from which `weir top` and `weir ui` show who has talked to whom.
  *
  * Each host counts only its own traffic. So the route requests the totals of all other hosts (`questions` carries such
- * requests between agents), and merges them into one list of "edges": combinations of client, server, port and verdict.
- * Hosts that do not answer are listed as unavailable.
+ * requests between agents), and merges them into one list of edges. Hosts that do not answer are listed as unavailable.
  */
 import { join } from 'node:path';
 import {

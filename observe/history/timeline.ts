@@ -1,7 +1,7 @@
 /**
  * Records which time a host's history of traffic covers: when it begins, and its gaps. `weir top` and other queries
- * report both, so that a user can tell missing data from no traffic. A gap is a time in which the agent (weir's daemon)
- * was stopped, in which events were missed, or whose file is damaged. Times are milliseconds since 1970.
+ * report both, so that a user can tell missing data from no traffic. A gap is a time in which the agent was stopped, in
+ * which events were missed, or whose file is damaged. Times are milliseconds since 1970.
  */
 import { Listeners } from '../../base/core/index.ts';
 import type { api } from '../../base/core/index.ts';

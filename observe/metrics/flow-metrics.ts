@@ -1,7 +1,6 @@
 /**
- * Counts "flows" for Prometheus, by source and destination service. A flow is the record of a connection, dropped
- * packet, DNS query or request. The metrics have the names of those of Hubble, Cilium's tool for flows, such as
- * `hubble_drop_total`.
+ * Counts flows for Prometheus, by source and destination service. The metrics have the names of those of Hubble,
+ * Cilium's tool for flows, such as `hubble_drop_total`.
  *
  * Finding a series by its label values is too slow for every flow. But similar flows share one `FlowKind` object, which
  * has all their names. So a `Tally` first counts the flows of each kind, and `#record` later adds each total to the

@@ -1,6 +1,6 @@
 /**
  * Chooses the values of the labels `source` and `destination` in the Prometheus metrics on traffic, such as `shop/web`
- * or `api.example.com`, and decides when they expire. A "peer" is either end of a connection.
+ * or `api.example.com`, and decides when they expire.
  *
  * Each value creates series, which cost memory in the agent and in Prometheus. So replicas share the name of their
  * service, the number of DNS names is limited, and the values of containers that are gone are deleted.

@@ -1,7 +1,7 @@
 /**
  * Distributes the network events of this host: packets from the eBPF datapath's ring buffer, and requests from the L7
- * proxies. They go to the recorder, which keeps them as the "flows" that `weir observe` shows, and to the subscribers.
- * A subscriber is a running `weir monitor`, which gets the single events that match its filter as they happen.
+ * proxies. They go to the recorder, which keeps them as flows, and to the subscribers. A subscriber is a running
+ * `weir monitor`, which gets the single events that match its filter as they happen.
  *
  * A slow subscriber must not delay the agent. So each has a bounded queue; when that is full, the subscriber loses
  * events and is told how many.

@@ -1,15 +1,14 @@
 /**
  * Sets up the part of the agent that watches the traffic of this host. It reads the events of the eBPF datapath from
  * their ring buffer, and passes them to three consumers, which it builds and connects:
- * - `flowLog` keeps the newest "flows" for `weir observe`. A flow is the record of a connection, drop, DNS query or
- *   request, with names.
+ * - `flowLog` keeps the newest flows for `weir observe`.
  * - `connections` keeps the accepted connections, from which `weir policy suggest` writes rules.
  * - `monitor` delivers each event to the recorder that fills `flowLog`, and to every running `weir monitor`.
  *
  * Events are read in batches. A function wrapped in `cachedForBatch` runs at most once for each argument during one
  * batch.
  */
-import { backgroundTasks, type Checks, ExtensionSlot, type Task } from '../../base/core/index.ts';
+import { backgroundTasks, type Checks, ExtensionPoint, type Task } from '../../base/core/index.ts';
 import { defineSubsystem, type InputsOf } from '../../base/feature/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import { Netlink } from '../../base/kernel/index.ts';
@@ -101,7 +100,7 @@ export const monitorSubsystem = defineSubsystem({
       },
     });
     const monitor = new Monitor(names, recorder, searchDomains(inputs));
-    const namer = new ExtensionSlot<ConnectionNamer>('namer');
+    const namer = new ExtensionPoint<ConnectionNamer>('namer');
     const connections = createConnectionLog(inputs, namer, resolved);
     const lostBefore = lostEvents(datapath);
     let lost = lostBefore;
@@ -240,7 +239,7 @@ function monitorNames(
 
 function createConnectionLog(
   inputs: Inputs,
-  namer: ExtensionSlot<ConnectionNamer>,
+  namer: ExtensionPoint<ConnectionNamer>,
   resolved: ResolvedNames,
 ): ConnectionLog {
   return new ConnectionLog(

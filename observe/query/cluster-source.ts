@@ -1,6 +1,5 @@
 /**
- * Answers a query of `weir observe`, `weir ui` or a Hubble client with the "flows" of the whole cluster. A flow is the
- * record of a connection, dropped packet, DNS query or request.
+ * Answers a query of `weir observe`, `weir ui` or a Hubble client with the flows of the whole cluster.
  *
  * Each host keeps only its own flows. So a query reads pages from every host (pages.ts), and merges them by time
  * (merge.ts). This file also answers such reads for the other hosts. `questions` sends a named request to another

@@ -1,7 +1,6 @@
 /**
- * Tracks how far one query, such as that of `weir observe`, has read the "flows" of one host: its records of
- * connections, drops and requests. merge.ts combines the flows of all hosts by time. It has one cursor for each host,
- * and calls `advance` to read that host's next page.
+ * Tracks how far one query, such as that of `weir observe`, has read the flows of one host. merge.ts combines the flows
+ * of all hosts by time. It has one cursor for each host, and calls `advance` to read that host's next page.
  *
  * A host that fails must not fail the query. So the cursor queues a "notice" for the user when the host stops or starts
  * answering, and when events were lost. In this file, "history" means the flows that the host had already recorded when

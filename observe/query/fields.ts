@@ -1,7 +1,6 @@
 /**
  * Defines what a user can filter by in `weir observe` and in clients of Hubble, Cilium's tool for flows, whose fields
- * these follow. A "flow" is the record of a connection, dropped packet, DNS query or request, and a "peer" is one of
- * its two ends. In Hubble's terms, a `Pod` is also a container, and a `Workload` a Compose service.
+ * these follow. In Hubble's terms, a `Pod` is also a container, and a `Workload` a Compose service.
  *
  * Each field is a function that turns one value into a test of flows, or throws UserError. For example,
  * `FIELDS.destinationPort('53')` matches the flows to port 53. filter.ts combines the tests.

@@ -1,7 +1,6 @@
 /**
- * Turns a query, such as that of `weir observe --verdict DROPPED --since 5m`, into a function that tests whether a
- * "flow" matches. A flow is the record of a connection, dropped packet, DNS query or request. Queries come as JSON from
- * clients of the API or from other hosts, so their shape is checked too.
+ * Turns a query, such as that of `weir observe --verdict DROPPED --since 5m`, into a function that tests whether a flow
+ * matches. Queries come as JSON from clients of the API or from other hosts, so their shape is checked too.
  *
  * A query has lists of filters, such as `{ verdict: ['DROPPED'], destinationPort: ['80', '443'] }`. A flow matches a
  * filter if it matches every field, and a field if it matches one of its values (fields.ts).
@@ -28,7 +27,7 @@ function invalid(message: string, hint?: string): UserError {
 function checkedList<T>(list: readonly T[] | undefined, name: string): readonly T[] {
   if (list === undefined) return [];
   if (Array.isArray(list) && list.length <= MAX_ITEMS) return list as T[];
-  throw invalid(`${name} must be a list of at most ${MAX_ITEMS} items`);
+  throw invalid(`${name} must be a list of at most ${MAX_ITEMS} entries`);
 }
 
 function checkFields(value: unknown, name: string, known: readonly string[]): void {

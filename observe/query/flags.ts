@@ -1,6 +1,6 @@
 /**
  * Turns the filter flags of `weir observe` and of the setting `flow-file-filter` into the filters of the API, which
- * select "flows": the records of connections, drops and requests.
+ * select flows.
  *
  * The two forms differ. Different flags must all match, a repeated flag matches with any of its values, and a flag such
  * as `--port` applies to either end. In the API, a flow must match one filter of a list, and a filter has separate

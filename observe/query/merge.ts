@@ -1,6 +1,5 @@
 /**
- * Merges the "flows" of several hosts by time, so that `weir observe` shows one ordered list for the cluster. A flow is
- * the record of a connection, dropped packet, DNS query or request.
+ * Merges the flows of several hosts by time, so that `weir observe` shows one ordered list for the cluster.
  *
  * A query has two phases: `history` yields the flows that the hosts have already recorded, and with `follow`, `live`
  * then polls for new ones. A `Cursor` holds the position and the undelivered flows of one host. A host's next page is

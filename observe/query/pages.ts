@@ -1,9 +1,8 @@
 /**
  * Answers this host's part of a query such as `weir observe --last 100`, one page at a time. It searches the log in
- * memory, in which the "flows" (records of connections, drops and requests) are numbered (../flows/flow-log.ts). The
- * reader, which may be another host, sends its position with each request, so a slow reader costs no memory here. For
- * the time before the log's oldest flow, the first page also has denials from the "history", the agent's files on past
- * traffic.
+ * memory, in which the flows are numbered (../flows/flow-log.ts). The reader, which may be another host, sends its
+ * position with each request, so a slow reader costs no memory here. For the time before the log's oldest flow, the
+ * first page also has denials from the history.
  *
  * A page says what is missing from it: "missed" flows were overwritten before this reader came to them, and "lost"
  * events never became flows, because a buffer was full.

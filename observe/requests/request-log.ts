@@ -4,8 +4,7 @@
  *
  * A "group" has the requests of one client to one port of a server, as patterns of paths or as Kafka topics
  * (seen-requests.ts). A group has up to two "sides": the same connection as the client's egress rules would name it,
- * and as the server's ingress rules would. The log is in memory and has a limit. The "history", the agent's files on
- * past traffic, saves it across restarts.
+ * and as the server's ingress rules would. The log is in memory and has a limit. The history saves it across restarts.
  *
  * A proxy may report tens of thousands of requests a second, so requests of the same "kind" within a short interval are
  * added only once. Requests are of one kind if they differ only in numbers and in the query, as `GET /users/1` and `GET

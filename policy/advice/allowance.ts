@@ -1,10 +1,9 @@
 /**
- * Tells the user which rule would allow a denied "flow", the record of a connection, DNS query or request. The web page,
- * `weir policy trace`, `weir review` and the reports of sandboxes all show this advice.
+ * Tells the user which rule would allow a denied flow. The web page, `weir policy trace`, `weir review` and the reports
+ * of sandboxes all show this advice.
  *
- * It is the narrowest rule possible, both as an "item" (one element of the list in the
- * label `weir.egress` or `weir.ingress`) and for a policy file. For example, a denied TCP connection to port 5432 of
- * the Compose service `db` yields the item `db:5432/tcp`.
+ * It is the narrowest rule possible, both as an item of a label and for a policy file. For example, a denied TCP
+ * connection to port 5432 of the Compose service `db` yields the item `db:5432/tcp`.
  *
  * A container chooses the names and paths in its flows, so these texts are checked or escaped: none of them may be read
  * as a pattern or as another item.

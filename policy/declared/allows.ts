@@ -1,6 +1,6 @@
 /**
  * Helps `weir allow`, which lets a running container reach more destinations without a restart. Each destination is an
- * "item" in the syntax of the label `weir.egress`, such as `api.example.com:443`.
+ * item in the syntax of the label `weir.egress`, such as `api.example.com:443`.
  *
  * `exampleOfItem` invents one connection that an item allows, so that a policy trace can check whether other rules
  * still deny it. `mayCover` tells whether an item can concern an address that is known by its DNS names.

@@ -1,6 +1,6 @@
 /**
  * Explains a denied connection with a container of another, connected cluster, if the user's label was probably meant
- * to allow it. An "item" is one element of the list in the label `weir.egress` or `weir.ingress`.
+ * to allow it.
  *
  * For example, the item `db:5432` selects only containers of this cluster. If `db` of the cluster `east` was denied,
  * the hint is to add `db@east:5432`. If the item is right, but the two containers share no network, the hint says that.

@@ -5,12 +5,12 @@
  * allows TCP port 8080 from the Compose service, Swarm service or container named `web`.
  *
  * Such rules must apply to a container's first packet, and they should need no storage. So the label itself is part of
- * the container's "identity", the set of labels by which policy knows it, and the rules are a function of these labels
- * (`DeclaredRules.of`). Each rule selects its containers by the label that it comes from.
+ * the container's identity, and the rules are a function of these labels (`DeclaredRules.of`). Each rule selects its
+ * containers by the label that it comes from.
  *
- * Some sources can only restrict: a network, an image, a "guest" (a container that uses another container's network
- * namespace, see network/endpoint/guests.ts), and in the mode `narrow` the container itself. Their rules get a `layer`,
- * the name of the source. A connection must be allowed by each layer in addition to the ordinary rules.
+ * Some sources can only restrict: a network, an image, a guest (network/endpoint/guests.ts), and in the mode `narrow`
+ * the container itself. Their rules get a `layer`, the name of the source. A connection must be allowed by each layer
+ * in addition to the ordinary rules.
  */
 import { describeError, UserError } from '../../base/core/index.ts';
 import { NETWORK_LABEL, parseLabel } from '../../base/identity/index.ts';
@@ -160,11 +160,11 @@ export function checkItems(
   });
 }
 
-/** Describes where the user has written an item, such as "label weir.egress, item 2". Positions start at 1. */
+/** Describes where the user has written an item, such as "label weir.egress, entry 2". Positions start at 1. */
 type ItemLocation = (position: number) => string;
 
 function locationIn(list: string): ItemLocation {
-  return (position) => `${list}, item ${position}`;
+  return (position) => `${list}, entry ${position}`;
 }
 
 /** Checks a list that can only restrict, as `checkPolicyTexts` does. It also refuses one that is too large for that. */

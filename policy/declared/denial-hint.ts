@@ -1,7 +1,7 @@
 /**
  * Adds a hint to a denied connection or request if the container's label `weir.egress` or `weir.ingress` almost allows
- * it. Each "item" (element of the label's list) is checked for common misunderstandings that would explain this denial.
- * An "origin" is a label of a rule or container that holds such a list, as in `weir:from=weir.egress=db:5432`.
+ * it. Each item of the label is checked for common misunderstandings that would explain this denial. An "origin" is a
+ * label of a rule or container that holds such a list, as in `weir:from=weir.egress=db:5432`.
  *
  * For example, `weir.egress=example.com` does not allow `www.example.com`. The denial of that name gets the hint that a
  * name does not include its subdomains, and which item to add.

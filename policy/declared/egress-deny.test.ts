@@ -98,7 +98,7 @@ test('an entry with a request leaves TCP to the proxy, and denies QUIC', () => {
 
 test('an entry that cannot be enforced is refused with its position and the right form', () => {
   assertRefusals((text) => checkPolicyLabels({ 'weir.egress-deny': text }), {
-    'a.io, @npm': 'label weir.egress-deny, item 2 "@npm": a preset cannot be denied',
+    'a.io, @npm': 'label weir.egress-deny, entry 2 "@npm": a preset cannot be denied',
     '@npm #a': 'a preset cannot be denied',
     World: '"world" must be in lower case',
     'web:80 GET': 'only requests to a DNS name can be denied',
@@ -120,8 +120,8 @@ test('an entry that cannot be enforced is refused with its position and the righ
 test('a list has at most 128 entries, and 16 of them a request', () => {
   checkDenials(`${list(16, ':443 PUT')}, ${list(111, '')}, host`);
   assertRefusals(checkDenials, {
-    [list(129, '')]: 'item 129: more than 128 entries',
-    [list(17, ':443 PUT')]: 'item 17 "n16.io:443 PUT": more than 16 entries have a request',
+    [list(129, '')]: 'entry 129: more than 128 entries',
+    [list(17, ':443 PUT')]: 'entry 17 "n16.io:443 PUT": more than 16 entries have a request',
   });
 });
 

@@ -107,7 +107,7 @@ export function unwantedRules(entry: string, preset: string, endpoints: LabelSel
  */
 export function checkDenials(
   text: string,
-  place = (at: number): string => `label ${DENY_KEY}, item ${at}`,
+  place = (at: number): string => `label ${DENY_KEY}, entry ${at}`,
 ): void {
   const entries = denyEntries(text);
   if (entries.length > MAX_ENTRIES)

@@ -20,8 +20,8 @@ test('a list may have lines, comments and spare commas', () => {
 
 test('a wrong item is refused with its position and a correct form', () => {
   const cases: [string, RegExp][] = [
-    ['all:80, 443', /item 2 "443": is a port without a peer .*all:443/],
-    ['', /item 1 "": is empty/],
+    ['all:80, 443', /entry 2 "443": is a port without a peer .*all:443/],
+    ['', /entry 1 "": is empty/],
     ['ALL:443', /lower case/],
     ['example.com:443', /DNS name/],
     ['all:80 GET /', /no rules on requests/],

@@ -1,8 +1,8 @@
 /**
  * Derives the extra rules for two special items in the list of the container label `weir.egress`:
  * - `* learn` allows all public names, and has the proxy parse what the requests do (`LEARN_ITEM`).
- * - A preset, which is a named list of items such as `@npm`, can have `unwanted` entries. Each describes a request that
- *   the preset's tool makes but does not need, and is denied unless the user's own items name it.
+ * - A preset can have `unwanted` entries. Each describes a request that the preset's tool makes but does not need, and
+ *   is denied unless the user's own items name it.
  *
  * A `site` is the DNS name of such a denial, with its method and path. "Operations" are what a request's body does,
  * such as a git push.

@@ -1,7 +1,7 @@
 import { UserError } from '../../base/core/index.ts';
 
 /**
- * Returns what is wrong with an item of a label, and what would be right.
+ * Returns what is wrong with an entry of a label, and what would be right.
  *
  * @error POLICY_LABEL_INVALID One of weir's [labels or network options](labels.md), such as `weir.egress`, has a
  * mistake in its key or value. The rules that you give to `weir run`, `weir allow` and `weir firewall set` have the

@@ -1,7 +1,7 @@
 /**
- * Suggests what to write when an "item", one element of the list in the label `weir.egress` or `weir.ingress`, is
- * written as a URL or in another common notation for a request. For example, `GET https://api.example.com/users/{id}`
- * becomes `api.example.com:443 GET /users/[^/]+`. The result only appears in the hints of errors and warnings.
+ * Suggests what to write when an item of a label is written as a URL or in another common notation for a request. For
+ * example, `GET https://api.example.com/users/{id}` becomes `api.example.com:443 GET /users/[^/]+`. The result only
+ * appears in the hints of errors and warnings.
  */
 import { respellPath } from './path-spelling.ts';
 import { parseItem, type PeerItem } from './peer-text.ts';

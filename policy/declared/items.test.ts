@@ -52,7 +52,7 @@ test('an item is refused with its cause and the right form', () => {
     '[10.0.0.x]': 'has quotes or brackets',
     '8000-8100/tcp': 'as in world:8000-8100/tcp',
     'db:80 GET, 81, 82':
-      'item 2 "81": is a port without a peer (write the peer before each port, as in db:81)',
+      'entry 2 "81": is a port without a peer (write the peer before each port, as in db:81)',
     'a=b #c': 'has a comment',
     'ftp://a.io': 'is a URL (write a.io:PORT)',
     'web:80/udp GET': 'rules on requests need TCP',
@@ -72,7 +72,7 @@ test('an item is refused with its cause and the right form', () => {
     'a.io:9092 produce, k:443 produce, host.docker.internal, None': '',
   });
   assertRefusals((ingress) => checkPolicyTexts({ ingress }, 'option'), {
-    'a.io': 'option weir.ingress, item 1 "a.io": a DNS name is possible in weir.egress only',
+    'a.io': 'option weir.ingress, entry 1 "a.io": a DNS name is possible in weir.egress only',
     '*': '"*" stands for public sites',
   });
 });
@@ -96,7 +96,7 @@ test('a valid item that cannot mean what it says has a line, and a correct one n
   assert.deepEqual(
     mistakesIn('a.io:443 GET, POST, role=db+weir:network=back:80, weir:cluster=us+weir:network=n, db'),
     [
-      '"POST": it is read as the name of a container (write HOST:443 GET|POST in one item)',
+      '"POST": it is read as the name of a container (write HOST:443 GET|POST in one entry)',
       '"role=db+weir:network=back:80": the network must come first (write weir:network=back+role=db:80)',
     ],
   );

@@ -226,7 +226,7 @@ function bothOf(
   { matchLabels: second = {} }: LabelSelector,
 ): LabelSelector {
   const twice = Object.keys(first).find((key) => Object.hasOwn(second, key));
-  if (twice !== undefined) throw invalidItem(`${twice} is there twice`, 'write an item for each value');
+  if (twice !== undefined) throw invalidItem(`${twice} is there twice`, 'write an entry for each value');
   return { matchLabels: { ...first, ...second } };
 }
 
@@ -282,7 +282,7 @@ export function inCluster(
   { matchLabels = {}, matchExpressions }: LabelSelector,
 ): LabelSelector {
   if (Object.hasOwn(matchLabels, CLUSTER_LABEL) || matchExpressions !== undefined)
-    throw invalidItem('the cluster is there twice', 'write an item for each cluster');
+    throw invalidItem('the cluster is there twice', 'write an entry for each cluster');
   if (cluster === EVERY_CLUSTER)
     return { matchLabels, matchExpressions: [{ key: CLUSTER_LABEL, operator: 'Exists' }] };
   if (/^[-\w.]+$/.test(cluster)) return { matchLabels: { ...matchLabels, [CLUSTER_LABEL]: cluster } };

@@ -1,7 +1,7 @@
 /**
  * Fills in the arguments of a preset, so that one preset can allow, for example, pushes to just the repository that the
- * user names. A preset is a file with a list of entries for the container label `weir.egress`, which uses it as
- * `@NAME ARGUMENT…`. The file declares its parameters in a `takes` entry, and uses them in the others:
+ * user names. The label `weir.egress` uses a preset as `@NAME ARGUMENT…`. The preset's file declares its parameters in
+ * a `takes` entry, and uses them in the others:
  *
  *     takes <repository> <branches>
  *     github.com:443 POST /<repository>/git-receive-pack push <branches>
@@ -63,7 +63,10 @@ export function checkArguments(name: string, parameters: readonly string[], valu
   if (parameters.length === 0 && values.length > 0)
     throw invalidItem('a preset has no port or request', `write @${name} alone`);
   if (parameters.length !== values.length)
-    throw invalidItem(`preset @${name} takes ${parameters.length} arguments`, `write '${usage}' as one item`);
+    throw invalidItem(
+      `preset @${name} takes ${parameters.length} arguments`,
+      `write '${usage}' as one entry`,
+    );
   const wrong = values.find((value) => !ARGUMENT.test(value) || /\.\.|\/\/|\|[/|]|[/|]$/.test(value));
   if (wrong !== undefined)
     throw invalidItem(

@@ -50,7 +50,7 @@ test('a preset that is missing, not valid or empty allows nothing, and the other
 
 test('a label with a wrong preset is refused with the correct form', () => {
   const cases: [Texts, RegExp][] = [
-    [{ 'weir.egress': 'db:80, @nmp' }, /item 2 "@nmp": preset @nmp is unknown \(did you mean @npm\?\)$/],
+    [{ 'weir.egress': 'db:80, @nmp' }, /entry 2 "@nmp": preset @nmp is unknown \(did you mean @npm\?\)$/],
     [{ 'weir.egress': '@NPM' }, /did you mean @npm/],
     [{ 'weir.egress': '@something' }, /weir preset list/],
     [{ 'weir.ingress': '@npm' }, /in weir.egress only/],
@@ -76,7 +76,7 @@ test('a mistake in a file is reported with its line', () => {
     ['@mine', /mine.txt:1: preset @mine contains itself/],
     ['@other', /mine.txt:1: preset @other is not valid: other.txt:1: preset @mine contains itself/],
     ['@apj', /mine.txt:1: preset @apj is unknown \(did you mean @api\?\)/],
-    [Array.from({ length: 257 }, (_, at) => `a${at}.example:443`).join('\n'), /:257: more than 256 items/],
+    [Array.from({ length: 257 }, (_, at) => `a${at}.example:443`).join('\n'), /:257: more than 256 entries/],
   ];
   for (const [mine, expected] of cases)
     assert.match(refusalOf({ 'weir.egress': '@mine' }, { mine, other: '@mine' }), expected);

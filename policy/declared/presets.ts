@@ -1,6 +1,6 @@
 /**
- * Parses and expands presets. A preset is a named list of items for `weir.egress` that a tool needs, such as `@npm`. It
- * comes from a built-in file (policy/presets/) or from a file of the user, and may contain other presets.
+ * Parses and expands presets. A preset comes from a built-in file (policy/presets/) or from a file of the user, and may
+ * contain other presets.
  *
  * A "call" is the use of a preset in a label. It may have arguments (preset-arguments.ts), and only `Presets.expand`
  * turns it into items. An entry `unwanted …` is a request that the tool makes, but does not need.
@@ -197,7 +197,7 @@ export class Presets {
         for (const item of line.flatMap((each) => withArguments(each, parameters, values)))
           for (const each of this.#expand(item, file)) items.add(each);
         if (items.size > MAX_ITEMS)
-          throw invalidItem(`more than ${MAX_ITEMS} items`, 'write several presets');
+          throw invalidItem(`more than ${MAX_ITEMS} entries`, 'write several presets');
       }
       return { items: parameters.length > 0 && values === undefined ? lines.flat() : [...items] };
     } catch (error) {

@@ -2,8 +2,6 @@
  * Warns if a connected cluster has the same name as a Compose project. In the labels `weir.ingress` and `weir.egress`,
  * `web@shop` means the service `web` of the project `shop`, and also `web` in the cluster `shop`. If both exist, the
  * rule allows the containers of both, which may be more than its author intended.
- *
- * An "identity" is the set of labels by which policy knows a container.
  */
 import { CLUSTER_LABEL, labelledCluster } from '../../base/identity/index.ts';
 import { LabelIndex } from '../resolve/label-index.ts';

@@ -28,7 +28,7 @@ for (const [request, rules] of [
 for (const [egress, message] of [
   ['web GET /a', /has a request without a port/],
   ['web:80/public/.*', /has a path \(write web:80 \/public/],
-  ['web:80 GET /a, POST /b', /item 2 "POST \/b": is a request without a peer/],
+  ['web:80 GET /a, POST /b', /entry 2 "POST \/b": is a request without a peer/],
   ['web:80 GET,POST /a', /has a comma in its request/],
   ['web:80 GET /a,b', /has a comma in its request/],
   ['kafka:9092 produce a,b', /has a comma in its request/],
@@ -51,7 +51,7 @@ test('a glob and a request without effect in a label get warnings', () => {
   assert.deepEqual(doubtsAbout({ 'weir.ingress': 'web:80 GET /a/.*, admin:80' }), []);
   assert.deepEqual(doubtsAbout({ 'weir.ingress': 'web:80 GET /a/*, web' }), [
     'label weir.ingress: the path /a/* is a regular expression, in which /* means only slashes; write /a/.*',
-    'label weir.ingress: its HTTP rules for ingress on port 80 have no effect on peers for which another of its items allows all requests',
+    'label weir.ingress: its HTTP rules for ingress on port 80 have no effect on peers for which another of its entries allows all requests',
   ]);
 });
 

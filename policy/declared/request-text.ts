@@ -3,8 +3,8 @@
  * list of "items", and the request follows an item's port: `[METHOD] [PATH] [OPERATIONS]`, or `produce|consume
  * [TOPIC]`. This file also splits the list, because a comma in a path's regular expression must not end the item.
  *
- * Operations are what the request's body does, such as `push main` (requests/operations.ts). For example, the request of
- * the item `web:80 GET /public/.*` becomes an HTTP rule for that method and path, with any query.
+ * For example, the request of the item `web:80 GET /public/.*` becomes an HTTP rule for that method and path, with any
+ * query.
  */
 import { splitList, UserError } from '../../base/core/index.ts';
 import { LABEL_METHODS } from '../advice/allowance.ts';
@@ -115,7 +115,7 @@ export function parseOperations(words: readonly string[]): Operations {
   for (let verb = rest.shift(); verb !== undefined; verb = rest.shift()) {
     if (!VERBS.has(verb)) throw /:\d/.test(verb) ? unexpected(verb) : misplaced(verb, first);
     if (VERBS.get(verb) !== kind)
-      throw invalidItem(`"${first}" and "${verb}" are for different requests`, 'write an item for each');
+      throw invalidItem(`"${first}" and "${verb}" are for different requests`, 'write an entry for each');
     operations.push(...(verb === 'query' ? [verb] : parseNames(verb, rest.shift())));
   }
   return { kind, operations };
@@ -146,7 +146,7 @@ function parseNames(verb: string, text = ''): string[] {
       'write the name alone, or %3D for an equals sign in it',
     );
   if (text.length > MAX_NAMES_LENGTH)
-    throw invalidItem('the list of names is too long', 'write several items');
+    throw invalidItem('the list of names is too long', 'write several entries');
   return names.map((name) => operationPattern(verb, name));
 }
 
@@ -169,7 +169,7 @@ function checked(rule: HttpRule): HttpRule {
     if (!(error instanceof UserError)) throw error;
     throw invalidItem(`the pattern ${quote(rule.path ?? '')} ${error.message}`, error.hint ?? '');
   }
-  throw invalidItem('the pattern is too large', 'write several items');
+  throw invalidItem('the pattern is too large', 'write several entries');
 }
 
 function unexpected(word: string): UserError {

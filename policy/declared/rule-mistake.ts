@@ -41,7 +41,7 @@ function misreadPeer(item: string): RuleMistake | undefined {
   if (new RegExp(`^${METHOD}$`).test(item))
     return {
       message: 'it is read as the name of a container',
-      hint: `write HOST:443 GET|${item} in one item`,
+      hint: `write HOST:443 GET|${item} in one entry`,
     };
   const [, peer, network, rest] = /^([^+]+=[^+]+)\+(weir:network=[-\w.]+)(.*)$/s.exec(item) ?? [];
   if (network !== undefined && !item.startsWith('weir:cluster='))

@@ -17,7 +17,7 @@ for (const [labels, refusal] of [
   [{ 'weir.inspect': 'true' }, /^label weir\.inspect: "true" is not valid \(write weir\.inspect=all, or/],
   [{ 'weir.deny-response': 'reject' }, /write weir\.deny-response=icmp/],
   [{ 'weir.no-inspect': 'a.io' }, /add weir\.inspect=all/],
-  [{ ...INSPECT, 'weir.no-inspect': 'a.io, https://b.io:443/' }, /item 2 .* \(write b\.io\)/],
+  [{ ...INSPECT, 'weir.no-inspect': 'a.io, https://b.io:443/' }, /entry 2 .* \(write b\.io\)/],
   [{ ...INSPECT, 'weir.no-inspect': '192.0.2.1' }, /is not a DNS name \(write names such as/],
   [{ ...INSPECT, 'weir.no-inspect': 'A.io., *.b.io', 'weir.only-labels': 'true' }, /^$/],
   [{}, /^$/],

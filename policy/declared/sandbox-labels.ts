@@ -119,7 +119,7 @@ export function checkSandboxLabels(labels: Labels, terms: InspectionTerms = LABE
       );
   }
   const names = splitList(labels[NO_INSPECT_KEY] ?? '');
-  for (const [at, name] of names.entries()) checkName(name, `${terms.noInspect}, item ${at + 1}`);
+  for (const [at, name] of names.entries()) checkName(name, `${terms.noInspect}, entry ${at + 1}`);
   if (names.length > 0 && labels[INSPECT_KEY] === undefined)
     throw invalidItem(`${terms.noInspect} has no effect alone`, `add ${INSPECT_KEY}=all, or remove it`);
 }

@@ -1,7 +1,7 @@
 /**
  * Reads the container label `weir.secrets`. It lists secrets of `weir secret`, such as API keys, that the proxy adds to
  * the container's requests, so that the container never holds them. For each name, the agent adds `weir:secret=NAME` to
- * the container's identity: the labels by which policy rules select it.
+ * the container's identity.
  */
 import { type LabelKey, splitList } from '../../base/core/index.ts';
 

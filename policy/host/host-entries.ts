@@ -3,8 +3,8 @@
  * by an nftables table instead (host-policy.ts). The datapath uses these entries for the rest: connections from the
  * host's own containers, and clients of published ports that bypass netfilter.
  *
- * An entry names the client, its "peer", by identity (the number for its labels), or by a "class" that stands for many
- * identities. SSH stays open unless a rule names port 22, so that a rule does not lock the administrator out.
+ * An entry names the client, its peer, by identity, or by a "class" that stands for many identities. SSH stays open
+ * unless a rule names port 22, so that a rule does not lock the administrator out.
  */
 import { RESERVED } from '../../base/identity/index.ts';
 import type { CompiledPolicy, CompiledRule } from '../resolve/compiled-policy.ts';

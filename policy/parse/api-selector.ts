@@ -80,7 +80,7 @@ export function readService(field: Field): ServiceSelector {
   const { k8sService, k8sServiceSelector } = members(field, { known: ['k8sService', 'k8sServiceSelector'] });
   const given = k8sService ?? k8sServiceSelector;
   if (given === undefined || (k8sService && k8sServiceSelector))
-    return field.fail('needs one of k8sService and k8sServiceSelector', 'write one in each item');
+    return field.fail('needs one of k8sService and k8sServiceSelector', 'write one in each entry');
   const key = k8sService ? 'serviceName' : 'selector';
   const parts = members(given, { known: [key, 'namespace'] });
   const value = parts[key] ?? given.fail(`has no ${key}`, `write {${key}, namespace}`);

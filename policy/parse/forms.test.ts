@@ -79,7 +79,7 @@ rejects([
   {
     name: 'two ports in one',
     text: egress('toPorts: [ports: [port: "80,443"]]'),
-    says: 'one value in each item',
+    says: 'one value in each entry',
   },
   { name: 'a range in port', text: egress('toPorts: [ports: [port: 80-90]]'), says: 'endPort: 8099' },
   { name: 'a name as a CIDR', text: egress('toCIDR: [api.test]'), says: 'names need toFQDNs' },

@@ -1,7 +1,7 @@
 /**
  * Parses the "items" of a rule in a policy file: the elements of its lists `ingress`, `egress`, `ingressDeny` and
- * `egressDeny`. An item names one kind of peer (the other end of a connection), and ports or ICMP types, as in
- * `{fromEntities: [world], toPorts: […]}`. The format is Cilium's. What weir cannot enforce is refused with a hint.
+ * `egressDeny`. An item names one kind of peer, and ports or ICMP types, as in `{fromEntities: [world], toPorts: […]}`.
+ * The format is Cilium's. What weir cannot enforce is refused with a hint.
  */
 import { NETWORK_LABEL } from '../../base/identity/index.ts';
 import { nearestName, suggest } from '../nearest-name.ts';
@@ -166,17 +166,17 @@ function itemMembers<Name extends string>(field: Field, shape: Shape<Name>): Par
   const names = (Object.keys(parts) as Name[]).filter((name) => name !== 'authentication');
   const [ports, second] = names.filter((name) => PORT_FIELDS.includes(name));
   if (second !== undefined)
-    parts[second]?.fail(`cannot be combined with ${ports}`, 'write two items, which are ORed');
+    parts[second]?.fail(`cannot be combined with ${ports}`, 'write two entries, which are ORed');
   const peers = names.filter((name) => !PORT_FIELDS.includes(name) && !REQUIRES.includes(name));
   if (peers.length > 1) {
-    field.fail(`combining ${peers[0]} and ${peers[1]} is not supported`, 'write two items, which are ORed');
+    field.fail(`combining ${peers[0]} and ${peers[1]} is not supported`, 'write two entries, which are ORed');
   }
   const requires = names.find((name) => REQUIRES.includes(name));
   if (requires === undefined || ports === undefined || peers.length > 0) return parts;
   // An item with ports and no peer field would match every peer.
   return field.fail(
     `has ${requires} and ${ports} but no peer`,
-    `${requires} only restricts other peers; add a peer, or write two items`,
+    `${requires} only restricts other peers; add a peer, or write two entries`,
   );
 }
 
@@ -195,7 +195,7 @@ function withMode<Item extends IngressItem | EgressItem>(item: Item, field: Fiel
     return { ...item, authentication: { mode } };
   if (mode === 'disabled') return item;
   return field.fail(
-    'is in an item without peers and ports',
+    'is in an entry without peers and ports',
     'add a peer; the entity "all" matches every peer',
   );
 }

@@ -23,7 +23,7 @@ const HINTS: readonly [path: RegExp, value: RegExp, hint: string][] = [
   [
     /(\.(port|protocol|cidr|matchname|matchpattern)|(cidr|entities|except|servernames)\[\d+\])$/i,
     /[^\s,;][\s,;]+[^\s,;]/,
-    'write one value in each item of the list',
+    'write one value in each entry of the list',
   ],
 ];
 

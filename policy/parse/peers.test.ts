@@ -11,7 +11,7 @@ rejects([
   {
     name: 'two peer fields in one item',
     text: rule({ fromEndpoints: [{}], fromCIDR: ['10.0.0.0/8'] }),
-    says: '$[0].ingress[0]: combining fromEndpoints and fromCIDR is not supported; write two items',
+    says: '$[0].ingress[0]: combining fromEndpoints and fromCIDR is not supported; write two entries',
   },
   {
     name: 'CIDR with host bits',

@@ -124,7 +124,7 @@ function parseRules(
   const isAllowed = (port: string): boolean =>
     allowed.includes(port) || (acceptsPodPortNames && isPortName(port));
   if (ports.some(({ port, endPort }) => endPort !== undefined || !isAllowed(port)))
-    parts.dns.fail('DNS rules need port 53', 'write other ports in an item of their own');
+    parts.dns.fail('DNS rules need port 53', 'write other ports in an entry of their own');
   if (direction === 'ingress') field.fail('DNS rules apply to egress only', 'move them to egress');
   return { dns: parts.dns.list().map(parseNameSelector) };
 }
@@ -132,7 +132,7 @@ function parseRules(
 function readLimitedList(field: Field | undefined): Field[] {
   const elements = field?.list() ?? [];
   if (elements.length > MAX_CLAUSES)
-    field?.fail(`has more than ${MAX_CLAUSES} items`, 'combine some of them');
+    field?.fail(`has more than ${MAX_CLAUSES} entries`, 'combine some of them');
   return elements;
 }
 
@@ -142,7 +142,7 @@ function asTcp(spec: PortSpec, fieldOf: () => Field): PortSpec {
   if (spec.protocol !== 'TCP' && spec.protocol !== 'ANY')
     fieldOf().fail(
       `rules on requests need TCP, not ${spec.protocol}`,
-      'write this port in an item of its own',
+      'write this port in an entry of its own',
     );
   return { ...spec, protocol: 'TCP' };
 }

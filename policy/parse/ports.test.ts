@@ -77,7 +77,7 @@ rejects([
   {
     name: 'toPorts and icmps in one item',
     text: rule({ toPorts: [], icmps: [{ fields: [{ type: 8 }] }] }),
-    says: '$[0].ingress[0].icmps: cannot be combined with toPorts; write two items, which are ORed',
+    says: '$[0].ingress[0].icmps: cannot be combined with toPorts; write two entries, which are ORed',
   },
   { name: 'endPort below port', text: ports({ port: 80, endPort: 79 }), says: '79 is below port 80' },
   {

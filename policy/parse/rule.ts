@@ -121,7 +121,7 @@ function section<Name extends string>(
 /** Returns the item of a deny rule. It accepts the authentication mode `disabled`, which changes nothing there. */
 function readDenial(field: Field, { authentication, ...item }: IngressItem): object {
   if ((authentication?.mode ?? 'disabled') !== 'disabled')
-    field.fail('has authentication in a deny rule', 'move it to an item of ingress or egress');
+    field.fail('has authentication in a deny rule', 'move it to an entry of ingress or egress');
   checkDenial(field, item);
   return item;
 }

@@ -115,7 +115,7 @@ test('a list of requests has at most 2,000 items', () => {
   const list = (count: number): string =>
     `{"endpointSelector":{},"egress":[{"toPorts":[{"ports":[{"port":80}],"rules":{"kafka":[${times(count, '{}')}]}}]}]}`;
   assert.equal(rulesOf(list(2000))?.kafka?.length, 2000);
-  assert.throws(() => parsePolicy(list(2001), 'f'), /has more than 2000 items/);
+  assert.throws(() => parsePolicy(list(2001), 'f'), /has more than 2000 entries/);
 });
 
 test('a port is a number or a service, and endPort 0 is no range', () => {

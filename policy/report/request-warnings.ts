@@ -3,9 +3,8 @@
  * policy import`. It finds rules that another rule cancels, paths that are written as globs, HTTPS rules that QUIC
  * bypasses, and secrets that the proxy cannot use.
  *
- * The "subject" is the container to which a rule applies, and a "peer" is the other end of its connection. An "item" is
- * one element of a rule's `ingress` or `egress` list. A `layer` is a source of rules that only restricts, such as a
- * network's option; rules of different layers cannot cancel each other.
+ * A `layer` is a source of rules that only restricts, such as a network's option; rules of different layers cannot
+ * cancel each other.
  *
  * The checks compare "grants": what one item allows on some ports (`Grant`). For example, one rule allows `web` only `GET
  * /public/.*` on port 80, and another allows `web` the whole port. Allows add up, so the first rule gets the warning that
@@ -295,7 +294,7 @@ export function grantSubject(grant: Grant, spec: PortSpec | undefined): string {
 }
 
 export function ownerText(other: Grant, { owner }: Grant): string {
-  return other.owner.number === owner.number ? 'another of its items' : `rule ${other.owner.number}`;
+  return other.owner.number === owner.number ? 'another of its entries' : `rule ${other.owner.number}`;
 }
 
 type Item = IngressItem & EgressItem;

@@ -1,7 +1,6 @@
 /**
  * Builds the report that `weir policy import` prints: how many endpoints each imported rule selects, and warnings about
- * likely mistakes, such as a label that no container has. Warnings never change a verdict. The subject is the endpoint
- * to which a rule applies; a peer is the other end of its connection.
+ * likely mistakes, such as a label that no container has. Warnings never change a verdict.
  */
 import { cidrContains, parseCidr, TCP } from '../../base/core/index.ts';
 import {
@@ -225,7 +224,7 @@ export function authenticationWarnings(
     .map(({ peers }) => peers);
   const messages: string[] = [];
   if (all.some(({ authentication }) => authentication === 'test-always-fail'))
-    messages.push('has the authentication mode test-always-fail, which denies every peer of its item');
+    messages.push('has the authentication mode test-always-fail, which denies every peer of its entry');
   if (required.some(hasOutside))
     messages.push('requires authentication of peers outside the cluster, which never have it and are denied');
   if (clearHosts.length > 0 && required.some(hasOtherHosts))

@@ -1,7 +1,7 @@
 /**
  * The types for the warnings that `weir policy import` prints about rules that are valid, but probably wrong, such as a
  * selector with a label that no container has (rule-report.ts). `HostState` is what the rules are compared with. An
- * "identity" stands for all containers with the same labels, and an "endpoint" is one such container.
+ * "endpoint" here is one container of an identity.
  */
 import type { Host } from '../host/host-rules.ts';
 import type { Peer, PolicyContext } from '../resolve/isolation.ts';

@@ -2,7 +2,7 @@
  * Lets rules restrict what the body of a POST does. A git push, a GraphQL mutation or an MCP tool call has the same
  * method and path whatever it changes, so a rule on these alone would allow all or nothing.
  *
- * A body is therefore described as a list of "operations". An operation is a verb and a name, such as
+ * A body is therefore described as a list of operations. An operation is a verb and a name, such as
  * `push refs/heads/main`, `mutation addComment` or `tool search`; only `query` has no name. The body checker, a process
  * beside the proxy, reads them from a body, and rules list those that they allow or deny, with `*` for any text:
  *

@@ -1,6 +1,6 @@
 /**
  * The parts of an HTTP request, a Kafka request and a TLS handshake that policy rules can check, and the verdict on
- * such a request. A "layer" is the rules of one source, such as a label or a network; every layer must allow a request.
+ * such a request. Every layer must allow a request.
  */
 import type { Body } from './operations.ts';
 

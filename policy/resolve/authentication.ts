@@ -1,8 +1,7 @@
 /**
  * Implements the field `authentication` of policy rules. With `mode: required`, a connection is allowed only if its
- * other end, the "peer", is authenticated: it is on the same host, or the path to its host is encrypted. This file adds
- * these requirements to the policy map entries of the "subject", the endpoint to which the rules apply. An "item" is
- * one element of a rule's `ingress` or `egress` list.
+ * peer is authenticated: it is on the same host, or the path to its host is encrypted. This file adds these
+ * requirements to the policy map entries of the subject.
  *
  * Several items with an `authentication` mode can match one connection. The item with the narrowest ports decides, then
  * the one with the narrowest peers, then the strictest. Items without a mode are ignored, so they never lift a

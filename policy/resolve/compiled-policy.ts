@@ -1,8 +1,5 @@
 /**
  * The form that compile.ts gives to rules, and from which resolve.ts computes the entries of the policy map.
- *
- * The subject is the endpoint to which a rule applies; a peer is the other end of its connection. An item is one
- * element of a rule's `ingress` or `egress` list.
  */
 import type { AuthenticationMode, CidrRange, Rule } from '../rule.ts';
 import type { PortPart } from '../requests/port-rule.ts';

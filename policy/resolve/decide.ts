@@ -2,10 +2,10 @@
  * Decides whether policy allows a new connection. It repeats in TypeScript the datapath's lookups in the BPF policy map
  * (bpf/lib/policy/), so that `weir policy trace` and the DNS proxy reach the same verdict as the kernel.
  *
- * The map has entries for each container. An entry allows or denies a "peer", the other end of the connection, on some
- * ports. It names the peer by its identity (the number for its labels), by a "class" that stands for many identities,
- * such as the world, or as any peer. An entry can also carry a "claim": a number that encodes whether the peer must be
- * authenticated, and of which the highest decides (authentication.ts).
+ * The map has entries for each container. An entry allows or denies a peer on some ports. It names the peer by its
+ * identity, by a "class" that stands for many identities, such as the world, or as any peer. An entry can also carry a
+ * "claim": a number that encodes whether the peer must be authenticated, and of which the highest decides
+ * (authentication.ts).
  */
 import { UDP } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';

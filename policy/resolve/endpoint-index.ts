@@ -1,8 +1,7 @@
 /**
  * An index of container identities by label. To compute the policy of an endpoint, resolve.ts needs all peers that each
  * selector of its rules matches, and testing every identity against every selector would be slow on a large cluster.
- * An identity is the number for all containers with the same labels. The "endpoints" here are such identities, as
- * opposed to those of hosts or address ranges. The "mesh" consists of the other clusters that this one is connected to.
+ * The "endpoints" here are such identities, as opposed to those of hosts or address ranges.
  */
 import { RESERVED, isEndpointIdentity, isMeshIdentity } from '../../base/identity/index.ts';
 import type { Peer } from './isolation.ts';

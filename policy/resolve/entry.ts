@@ -1,7 +1,7 @@
 /**
  * Defines the entries of the policy map, the BPF map in which the datapath looks up whether to allow a new connection.
- * Each endpoint, the "subject", has its own entries. An entry allows or denies a peer (the other end) on a protocol and
- * a prefix of ports. The peer is an identity, or a "class" that stands for many, such as the whole world.
+ * Each endpoint has its own entries. An entry allows or denies a peer on a protocol and a prefix of ports. The peer is
+ * an identity, or a "class" that stands for many, such as the whole world.
  *
  * For each peer, the datapath finds only the entry with the longest prefix. `EntryTable` therefore merges overlapping
  * entries so that this one has the right verdict. For example, a deny of all TCP ports removes an allow of TCP port 80

@@ -1,12 +1,12 @@
 /**
  * Applies rules that can only restrict, such as a network's option `weir.egress`, to what a container's other rules
- * allow. The datapath has only one list of policy map entries for each container (the "subject"), so resolve.ts
- * computes a list for each source of rules, and this file intersects them. For example, "the world on all ports" and
- * "any peer on TCP port 443" yield "the world on TCP port 443".
+ * allow. The datapath has only one list of policy map entries for each subject, so resolve.ts computes a list for each
+ * source of rules, and this file intersects them. For example, "the world on all ports" and "any peer on TCP port 443"
+ * yield "the world on TCP port 443".
  *
- * An entry's peer is an identity (the number for a set of container labels, or for a CIDR), or a "class" that stands
- * for many identities, such as PEER_WORLD. Its mask `only` limits it to some kinds of connections: "near" ones, over a
- * shared network or with another host of the cluster, or "far" ones (entry.ts).
+ * An entry's peer is an identity, or a "class" that stands for many identities, such as PEER_WORLD. Its mask `only`
+ * limits it to some kinds of connections: "near" ones, over a shared network or with another host of the cluster, or
+ * "far" ones (entry.ts).
  */
 import { isCidrIdentity, isMeshIdentity, RESERVED } from '../../base/identity/index.ts';
 import {

@@ -4,13 +4,11 @@
  * file also defines `Peer`, one end of a connection, and finds out whether two peers share a network.
  *
  * The datapath decides by numbers, not by addresses:
- * - An "identity" is the number for all containers with the same labels, or for an address range (CIDR) in a rule.
- *   Reserved identities stand for the host, other hosts (`remote-node`), the `world`, and containers whose labels are
+ * - Reserved identities stand for the host, other hosts (`remote-node`), the `world`, and containers whose labels are
  *   not known yet (`init`). A mesh identity belongs to a container of another, connected cluster.
  * - A "peer class" is a number that stands for many identities, so that one entry in the policy map covers them all.
  *   For example, PEER_NETWORK stands for all peers in the container's network groups (entry.ts).
- * - A "network group" is a set of networks whose containers reach each other without rules. Each network is its own
- *   group, except that all networks with the option `weir.isolation=none` form one.
+ * - Each network is its own network group, except that all networks with the option `weir.isolation=none` form one.
  */
 import { RESERVED, isCidrIdentity, isEndpointIdentity, isMeshIdentity } from '../../base/identity/index.ts';
 import {

@@ -1,7 +1,6 @@
 /**
  * Converts the ports in a policy rule to the form that the datapath's policy map can match: a protocol number and a
- * prefix of the port's bits (`PortSet`). For example, TCP 8080-8082 becomes the prefixes 8080/15 and 8082/16. An "item"
- * is one element of a rule's `ingress` or `egress` list.
+ * prefix of the port's bits (`PortSet`). For example, TCP 8080-8082 becomes the prefixes 8080/15 and 8082/16.
  */
 import { ICMP, ICMP6, SCTP, TCP, UDP } from '../../base/core/index.ts';
 import { type PortSet, portSet } from './entry.ts';

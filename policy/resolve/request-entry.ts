@@ -4,8 +4,7 @@
  * proxy, and with which "filter": the HTTP, Kafka or TLS rules for that connection (requests/filter.ts).
  * resolve-requests.ts computes the entries.
  *
- * An entry is for a "peer", the other end of the connection. The peer is an identity (the number for a set of container
- * labels, or for a CIDR), or a "class" that stands for many identities, such as PEER_WORLD.
+ * An entry is for a peer. The peer is an identity, or a "class" that stands for many identities, such as PEER_WORLD.
  */
 import { TCP } from '../../base/core/index.ts';
 import { isMeshIdentity, RESERVED } from '../../base/identity/index.ts';

@@ -4,9 +4,8 @@
  * datapath which TCP connections to redirect, and with which "filter", the rules that the proxy then applies. (Whether
  * a connection is allowed at all is decided by the policy map: see resolve.ts.)
  *
- * The "subject" is the container to which the rules apply, and a "peer" is the other end of its connection. A peer is
- * given by its identity (the number for its labels), or by a "class" that stands for many, such as the world. An "item"
- * is one element of a rule's `ingress` or `egress` list, and a "grant" is what an item allows on one connection.
+ * A peer is given by its identity, or by a "class" that stands for many, such as the world. A "grant" is what an item
+ * allows on one connection.
  *
  * The datapath uses only the entry for the most specific peer, so each entry must hold the complete result for its peer
  * and ports. This file therefore collects all "allows" that cover them, including those for the peer's class and for any

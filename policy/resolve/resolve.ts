@@ -1,8 +1,6 @@
 /**
- * Computes what the datapath needs to enforce policy for one container, the "subject": its entries in the BPF policy
- * map. A "peer" is the other end of a connection. An "identity" is the number for all containers with the same labels,
- * or for an address range. An "item" is one element of a rule's `ingress` or `egress` list. The "default isolation" is
- * what is allowed without rules (isolation.ts), and a "mesh" is a set of connected clusters.
+ * Computes what the datapath needs to enforce policy for one container: its entries in the BPF policy map. The "default
+ * isolation" is what is allowed without rules (isolation.ts).
  *
  * Rules name peers by labels, DNS names and address ranges, but the datapath knows only numbers: it looks up the peer's
  * identity, the peer's class (same network, or world) and "any peer", each with protocol and port. `SubjectPolicy` finds

@@ -1,7 +1,7 @@
 /**
- * Finds the rules that select an endpoint, the "subject", without testing every rule of a large policy. Rules are
- * indexed by a label that their selector needs: a rule for `app=web` is tested only for endpoints with that label. The
- * functions at the end find which subjects a change can affect, so that only their policy has to be computed again.
+ * Finds the rules that select a subject, without testing every rule of a large policy. Rules are indexed by a label
+ * that their selector needs: a rule for `app=web` is tested only for endpoints with that label. The functions at the
+ * end find which subjects a change can affect, so that only their policy has to be computed again.
  */
 import type { CompiledItem, CompiledPolicy, CompiledRule } from './compiled-policy.ts';
 import type { Peer } from './isolation.ts';

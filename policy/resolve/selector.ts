@@ -1,8 +1,7 @@
 /**
  * Decides whether a label selector of a rule, such as `matchLabels: {app: web}`, matches the labels of a container.
- * Selectors choose both the subjects of a rule (the endpoints to which it applies) and its peers (the other ends of
- * their connections). They work as in Kubernetes, with special cases for containers of other clusters and for
- * containers whose labels are not known yet.
+ * Selectors choose both the subjects of a rule and its peers. They work as in Kubernetes, with special cases for
+ * containers of other clusters and for containers whose labels are not known yet.
  */
 // past the index: the web page loads this file
 import { FIRST_ENDPOINT_IDENTITY, isEndpointIdentity, isMeshIdentity } from '../../base/identity/identity.ts';

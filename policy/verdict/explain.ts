@@ -222,7 +222,7 @@ function explainRule(rule: CompiledRule, side: SideTrace, context: RuleContext):
     !isDeclared(rule.rule) && context.subjectPolicy.rules.some((each) => each.rule.onlyLabels);
   const withoutItems = isIgnored
     ? 'but allows nothing with weir.only-labels'
-    : `has no ${side.direction} items`;
+    : `has no ${side.direction} entries`;
   const unmet = rule.requires[side.direction].filter((selector) => !selector.matches(side.peer));
   return [
     `${ruleTitle(rule)}: selected${items.length === 0 ? `, ${withoutItems}` : ''}`,

@@ -42,7 +42,7 @@ test('a denial by egress rules names the request without its query, and the item
   const item = String.raw`api.test:${PORT} PUT /a/b\.js`;
   assert.deepEqual(body.split('\r\n'), [
     ...explained(`PUT api.test:${PORT}/a/b.js`),
-    `To allow it, add this item to the label weir.egress: ${item}`,
+    `To allow it, add this entry to the label weir.egress: ${item}`,
     `  or start with: weir run --allow '${item}'`,
     `  or, on the host: weir allow CONTAINER '${item}'`,
     'Under weir protect, add no label: run weir review on the host',
@@ -115,7 +115,7 @@ test('a denied gRPC call has status 7, with request and item in its message', as
     [headers['grpc-status'], decodeURIComponent(String(headers['grpc-message']))],
     [
       '7',
-      String.raw`${explained(`POST cart:${PORT}/shop.Cart/Get%41`).join('. ')}. To allow it, add this item to the label weir.egress: cart:${PORT} POST /shop\.Cart/Get%41`,
+      String.raw`${explained(`POST cart:${PORT}/shop.Cart/Get%41`).join('. ')}. To allow it, add this entry to the label weir.egress: cart:${PORT} POST /shop\.Cart/Get%41`,
     ],
   );
 });

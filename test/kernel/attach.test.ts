@@ -31,10 +31,10 @@ struct {
   __type(value, __u64);
 } weir_count SEC(".maps");
 
-static int count(struct __sk_buff *skb, __u32 slot) {
+static int count(struct __sk_buff *skb, __u32 key) {
   __u8 port[2];
   if (bpf_skb_load_bytes(skb, 14 + 20 + 2, port, 2) || port[0] != 0x1e || port[1] != 0x61) return -1;
-  __u64 *seen = bpf_map_lookup_elem(&weir_count, &slot);
+  __u64 *seen = bpf_map_lookup_elem(&weir_count, &key);
   if (seen) __sync_fetch_and_add(seen, 1);
   return -1;
 }
@@ -48,11 +48,11 @@ const object = BpfObject.load(COUNTERS, { name: 'counters' });
 after(() => object.close());
 
 function counts(): [number, number] {
-  const read = (slot: number): number =>
+  const read = (key: number): number =>
     Number(
       object
         .map('weir_count')
-        .lookup(Buffer.from([slot, 0, 0, 0]))
+        .lookup(Buffer.from([key, 0, 0, 0]))
         ?.readBigUInt64LE(),
     );
   return [read(0), read(1)];

@@ -59,7 +59,7 @@ interface Bench extends Disposable {
   write(mark: number): boolean;
   /** Reads and checks all records. Returns their sequence numbers. */
   read(limit?: number): number[];
-  tally(slot: 0 | 1): number;
+  tally(key: 0 | 1): number;
 }
 
 function checked(bytes: Buffer): number {
@@ -82,11 +82,11 @@ function bench(): Bench {
       ring.consume((bytes) => numbers.push(checked(bytes)), limit);
       return numbers;
     },
-    tally: (slot) =>
+    tally: (key) =>
       Number(
         object
           .map('weir_tally')
-          .lookup(Buffer.from([slot, 0, 0, 0]))
+          .lookup(Buffer.from([key, 0, 0, 0]))
           ?.readBigUInt64LE(),
       ),
     [Symbol.dispose]() {

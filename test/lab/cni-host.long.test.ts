@@ -104,11 +104,11 @@ test(`${CALLS} times ADD and DEL with ${KILLS} kills of the agent leak nothing`,
   const clean = await leftOn();
   const random = new Random(41);
   let [started, done] = [0, 0];
-  const work = async (slot: number): Promise<void> => {
-    const container = await CniContainer.create(host, `slot${slot}`);
+  const work = async (worker: number): Promise<void> => {
+    const container = await CniContainer.create(host, `worker${worker}`);
     while (started < CALLS) {
       const env = { CNI_CONTAINERID: `c${started++}`, CNI_IFNAME: `eth${started}` };
-      const config = { runtimeConfig: { portMappings: [{ hostPort: 20_000 + slot, containerPort: 80 }] } };
+      const config = { runtimeConfig: { portMappings: [{ hostPort: 20_000 + worker, containerPort: 80 }] } };
       const call = { network, env, config, args: `role=r${started % 7};weir.egress=192.0.2.1:443` };
       await container.add(call);
       await container.succeed('DEL', call);
@@ -124,6 +124,6 @@ test(`${CALLS} times ADD and DEL with ${KILLS} kills of the agent leak nothing`,
       await startAgent();
     }
   };
-  await Promise.all([kill(), ...Array.from({ length: AT_ONCE }, (_, slot) => work(slot))]);
+  await Promise.all([kill(), ...Array.from({ length: AT_ONCE }, (_, worker) => work(worker))]);
   assert.deepEqual(await leftOn(), clean);
 });

@@ -145,7 +145,7 @@ shared.test(
     const far = await createPod(kube, { metadata: { name: 'far' }, nodeName: 'node9' });
     assert.match(await refusal('far', far), /on node "node9", and weir was installed for node1/);
     assert.match(await annotated('a', { 'weir.secrets': 'x' }), /annotation weir.secrets is not supported/);
-    assert.match(await annotated('b', { 'weir.egress': 'db:x' }), /annotation weir.egress, item 1 "db:x"/);
+    assert.match(await annotated('b', { 'weir.egress': 'db:x' }), /annotation weir.egress, entry 1 "db:x"/);
     assert.doesNotMatch(await container.run('ip', 'link'), /eth0/);
   },
 );

@@ -102,10 +102,10 @@ labels.test('a mistake in a label or an option fails with one line', async (host
   );
   assert.match(
     wrong.stderr,
-    /label weir\.egress, item 1 "db:x": "x" is not a port \(write a number from 1 to 65535/,
+    /label weir\.egress, entry 1 "db:x": "x" is not a port \(write a number from 1 to 65535/,
   );
   const create = await host.attemptDocker('network', 'create', ...DRIVERS, '-o', 'weir.ingress=a b', 'bad');
-  assert.match(create.stderr, /option weir\.ingress, item 1 "a b": "a b" is not a peer/);
+  assert.match(create.stderr, /option weir\.ingress, entry 1 "a b": "a b" is not a peer/);
 });
 
 labels.test('suggested rules allow the observed connections, and no others', async (host) => {

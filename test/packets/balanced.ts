@@ -40,9 +40,9 @@ export function balance(rig: Rig, cast: Cast, targets: readonly Target[], fronte
     { identity: 0, flags, network: 0, tunnel: '::', range: 0, announced: 0, groups: [] },
   );
   for (const [key] of [...backend.entries()].filter(([key]) => key.service === 0)) backend.delete(key);
-  for (const [slot, target] of targets.entries()) {
-    const value = { number: slot + 1, ...target };
-    backend.set({ service: id, slot }, value);
+  for (const [position, target] of targets.entries()) {
+    const value = { number: position + 1, ...target };
+    backend.set({ service: id, slot: position }, value);
     backend.set({ service: 0, slot: value.number }, value);
   }
   const family = is6(targets[0]?.address ?? own) ? '::' : '0.0.0.0';

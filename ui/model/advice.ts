@@ -1,13 +1,11 @@
 /**
- * Answers two questions for a user who selects a connection or request (a "flow") in `weir ui`: why was it allowed or
- * denied, and what would allow it? `explainDecisions` answers the first. `adviceFor` answers the second with a changed
- * Docker label, such as `weir.egress=db:5432`, with rules to import, and with notes on other restrictions that would
- * still deny it.
+ * Answers two questions for a user who selects a flow in `weir ui`: why was it allowed or denied, and what would allow
+ * it? `explainDecisions` answers the first. `adviceFor` answers the second with a changed Docker label, such as
+ * `weir.egress=db:5432`, with rules to import, and with notes on other restrictions that would still deny it.
  *
- * The "subject" is the container whose policy decides: the client for egress, the server for ingress. An "item" is one
- * entry of its label `weir.egress` or `weir.ingress`, such as `db:5432`. A flow's `ruleLabels` are not Docker labels:
- * they say where the deciding rules were declared. An "audited" flow would have been denied, but passed because of
- * audit mode.
+ * The "subject" is the container whose policy decides: the client for egress, the server for ingress. A flow's
+ * `ruleLabels` are not Docker labels: they say where the deciding rules were declared. An "audited" flow would have
+ * been denied, but passed because of audit mode.
  */
 // past the index: the index needs Node.js
 import {
@@ -117,7 +115,7 @@ function notesOn(flow: api.Flow, direction: Direction, item: string | undefined)
     (name) =>
       `The option weir.${direction} of network ${name} must allow it too${item ? `, with ${item}` : ''}. No label or rule opens a network.`,
   );
-  if (flow.hint !== undefined) notes.unshift(`Check the item ${flow.hint}.`);
+  if (flow.hint !== undefined) notes.unshift(`Check the entry ${flow.hint}.`);
   if (direction === 'ingress' && isOutside(flow.source))
     notes.push(
       `This admits ${flow.source.ip}, the client of this attempt. Use it only if you know that address.`,

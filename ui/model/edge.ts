@@ -66,8 +66,7 @@ function flowCase(flow: api.Flow): string {
 const byNumber = (a: string, b: string): number => a.localeCompare(b, 'en', { numeric: true });
 
 /**
- * A "part" in this class is an edge as the history reports it (`api.Edge`), which is for one port. A "flow" is the
- * record of one connection, drop or request.
+ * A "part" in this class is an edge as the history reports it (`api.Edge`), which is for one port.
  */
 export class Edge {
   readonly id: string;

@@ -1,8 +1,7 @@
 /**
  * Keeps a large map in `weir ui` readable by "folding": all members of a group, such as a Compose project, are drawn as
- * one box. A map with many boxes starts with all groups folded, and the user opens them. An edge is the traffic from a
- * client to a server (edge.ts). Edges that connect the same two boxes after folding, with the same verdict, are drawn as
- * one line, a "wire".
+ * one box. A map with many boxes starts with all groups folded, and the user opens them. Edges that connect the same
+ * two boxes after folding, with the same verdict, are drawn as one line, a "wire".
  *
  * External servers ("sites") get neither a box nor a line. The box of their client lists them (box-rows.ts).
  */

@@ -1,7 +1,6 @@
 /**
  * Selects the parties and edges that the map of `weir ui` shows, by the user's filters: period, search, project, and
- * only denied traffic. An edge is the line from a client to a server, with its traffic (edge.ts). A party is a box of
- * the map: a service, a container, a host or an external server (party.ts).
+ * only denied traffic. A party is a box of the map: a service, a container, a host or an external server (party.ts).
  */
 import type { api } from '../../base/core/index.ts';
 import { containerParty, type Party, frameTitle, partyTitle } from './party.ts';

@@ -1,7 +1,6 @@
 /**
  * Adds up the counters from the history (connections, bytes, requests, errors) for the page of `weir ui`, and decides
- * whether an edge is shown as failing: if more than half of its connections or 5% of its requests fail. An edge is the
- * line from a client to a server, with its traffic (edge.ts).
+ * whether an edge is shown as failing: if more than half of its connections or 5% of its requests fail.
  */
 import type { api } from '../../base/core/index.ts';
 

@@ -1,12 +1,12 @@
 /**
  * Holds all that the web page of `weir ui` knows about traffic: the rows of its table of flows, and the edges of its
- * map. A "flow" is the record of one connection, drop or request, and a "row" is a flow with its two ends. An "edge" is
- * the line from one box of the map (a "party") to another, for one outcome: allowed, denied or audited (edge.ts).
+ * map. A "row" is a flow with its two ends. An "edge" is the line from one box of the map (a "party") to another, for
+ * one outcome: allowed, denied or audited (edge.ts).
  *
  * Three sources arrive at different times, and are merged into the same edges: the stream of flows, the list of open
- * connections, and the "history", the totals that the agents keep. A "part" is one entry of the history (`api.Edge`):
- * one client, server, port and verdict. An edge is removed when no source has it any more. Rows and edges with flows
- * are limited, because the page may stay open for any time. Each answer of the other two sources replaces the last one.
+ * connections, and the history. A "part" is one entry of the history (`api.Edge`): one client, server, port and
+ * verdict. An edge is removed when no source has it any more. Rows and edges with flows are limited, because the page
+ * may stay open for any time. Each answer of the other two sources replaces the last one.
  */
 // past the index: the index needs Node.js
 import { ABSENCE_DROP_REASONS } from '../../base/core/drop-reasons.ts';

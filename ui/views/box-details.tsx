@@ -1,6 +1,6 @@
 /**
- * The details that `weir ui` shows when the user selects a box on the map, or a wire that stands for several edges: a list
- * of the edges, with the sites grouped by domain. An edge is the traffic from a client to a server (../model/edge.ts).
+ * The details that `weir ui` shows when the user selects a box on the map, or a wire that stands for several edges: a
+ * list of the edges, with the sites grouped by domain.
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';

@@ -1,6 +1,6 @@
 /**
  * The details that `weir ui` shows when the user selects an edge on the map: its numbers, the rules that have decided
- * on it, and its newest flows. An edge is the line from a client to a server, with its traffic (ui/model/edge.ts).
+ * on it, and its newest flows.
  */
 import type { JSX } from 'preact';
 import { linkTo } from '../address.ts';

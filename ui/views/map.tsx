@@ -3,9 +3,8 @@
  * the notices on missing data, and the panel for the selection. ../map/canvas.tsx draws the map itself, and
  * ../map/list.tsx shows it on a phone. The filters and the selection are kept in the page's URL (`address`).
  *
- * A "party" is a service, a container, a host or an external server (../model/party.ts). An "edge" is the traffic from a
- * client to a server (../model/edge.ts). To "fold" a project is to draw it as one box, and a "wire" is one or more edges
- * that are shown as one.
+ * A "party" is a service, a container, a host or an external server (../model/party.ts). To "fold" a project is to draw
+ * it as one box, and a "wire" is one or more edges that are shown as one.
  */
 import type { JSX } from 'preact';
 import { linkTo } from '../address.ts';

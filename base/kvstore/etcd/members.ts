@@ -1,4 +1,4 @@
-/** Chooses the etcd server ("member") for each request, and measures how far away the members are. */
+/** Chooses the etcd member for each request, and measures how far away the members are. */
 import { BrokenCircuitError, type IDefaultPolicyContext, type IPolicy, noop } from 'cockatiel';
 import { isRecoverableError } from 'etcd3';
 import { backoffMs, distantTimeout, monotonicClock } from '../../core/index.ts';

@@ -6,10 +6,10 @@
  * connection's verdict and translation. `flow_classify` tells these cases apart. It changes nothing: policy/verdict.h
  * acts on the result.
  *
- * The "initiator" is the end that has opened the connection, and the "responder" is the other one. A "frontend" is the
- * published port or service address that the client has used; `service.translated` means that the packet uses one, and
- * CT_SERVICE that the entry does. An entry is "answered" once the connection has continued after a reply (state.h).
- * "Relayed" means that the frontend is on another host, which forwards the packets.
+ * The "initiator" is the end that has opened the connection, and the "responder" is the other one. `service.translated`
+ * means that the packet uses a frontend, and CT_SERVICE that the entry does. An entry is "answered" once the connection
+ * has continued after a reply (state.h). "Relayed" means that the frontend is on another host, which forwards the
+ * packets.
  */
 #pragma once
 #include "../context.h"

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * `weir top`, the traffic history and the metrics show who talks to whom, with how many bytes, and whether the server
- * accepts the connections. Their unit is the "edge", as in a graph: all connections from one client to one port of a
- * server, such as web -> db:5432.
+ * accepts the connections. Their unit is the edge, such as web -> db:5432.
  *
  * This file defines the key and the counters of an edge, and finds the outcome of each connection from the server's
  * first answer: accepted, or refused by a reset or an ICMP error. `attempt` in the connection's entry (conntrack.h)

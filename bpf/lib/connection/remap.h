@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * Gives a connection another source port if it would collide with an existing one. A client may use one source port for
- * two "frontends" (published ports or service addresses) that lead to the same server. After translation both
- * connections would have the same addresses and ports, and the server could not tell them apart.
+ * two frontends that lead to the same server. After translation both connections would have the same addresses and
+ * ports, and the server could not tell them apart.
  *
  * As in netfilter, the second connection gets another source port. Its entry has that port in the key, and the client's
  * own in `client_port`. Replies find the entry by their ports. The client's packets find it by trying a few candidate

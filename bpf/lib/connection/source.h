@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Finds the address of the host with which a container's packet is masqueraded, if the main address of the outgoing
- * interface (the uplink) would be wrong. An interface may have addresses on several subnets, and a route may name a
- * preferred source (`ip route add ... src ADDRESS`). Containers should then use the address that the host itself would
- * use.
+ * Finds the address of the host with which a container's packet is masqueraded, if the main address of the uplink would
+ * be wrong. An interface may have addresses on several subnets, and a route may name a preferred source
+ * (`ip route add ... src ADDRESS`). Containers should then use the address that the host itself would use.
  *
- * BPF programs can ask the kernel for that address only since Linux 6.7 (BPF_FIB_LOOKUP_SRC). So the agent, weir's
- * daemon, copies the source addresses from the routing table into weir_source. Destinations without an entry get the
- * uplink's address.
+ * BPF programs can ask the kernel for that address only since Linux 6.7 (BPF_FIB_LOOKUP_SRC). So the agent copies the
+ * source addresses from the routing table into weir_source. Destinations without an entry get the uplink's address.
  */
 #pragma once
 #include "../packet/addr.h"

@@ -2,8 +2,8 @@
 /*
  * Keeps the connection table, weir_ct, from filling up, and one container from taking all of it. An LRU map would let a
  * flood of new connections evict open ones. So weir_ct is a plain hash, from which the kernel evicts nothing, and the
- * programs delete entries themselves. An "endpoint" is a container's interface on one network. A connection is
- * "answered" once it has continued after the first reply, which a spoofed SYN never does.
+ * programs delete entries themselves. A connection is "answered" once it has continued after the first reply, which a
+ * spoofed SYN never does.
  *
  * Each new connection puts a ticket, a reference to its entry, into the queue weir_young. When that queue is full, its
  * oldest tickets are reviewed: most connections are closed by then and are deleted. The other tickets move to weir_old,

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Counts bytes and connections for `weir top`, the traffic history and the metrics. The counters are kept per "edge":
- * all connections from one client to one port of a server, such as web -> db:5432 (edge.h). Counting never changes a
- * verdict.
+ * Counts bytes and connections for `weir top`, the traffic history and the metrics. The counters are kept per edge,
+ * such as web -> db:5432 (edge.h). Counting never changes a verdict.
  *
- * The agent, weir's daemon, must collect the counters without losing the packets that are counted meanwhile. So time is
- * divided into intervals, called "turns", and the key of an edge says whether its turn is odd or even. The agent begins
- * a new turn every few seconds, and then reads and deletes the entries of the former one, which no program writes any
- * more. So weir_traffic has only the edges in use, and connections hold no reference to it.
+ * The agent must collect the counters without losing the packets that are counted meanwhile. So time is divided into
+ * intervals, called "turns", and the key of an edge says whether its turn is odd or even. The agent begins a new turn
+ * every few seconds, and then reads and deletes the entries of the former one, which no program writes any more. So
+ * weir_traffic has only the edges in use, and connections hold no reference to it.
  */
 #pragma once
 #include "../context.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Packets have only addresses, but users want to see names: that a container has connected to github.com, in `weir
- * observe` and in suggested rules. So the programs copy DNS messages to the agent, weir's daemon, which learns from
- * them which name an address has (features/names/seen).
+ * Packets have only addresses, but users want to see names: that a container has connected to github.com, in
+ * `weir observe` and in suggested rules. So the programs copy DNS messages to the agent, which learns from them which
+ * name an address has (features/names/seen).
  *
  * This file has the ring buffer for these copies and the helpers that fill it. A "record" is one element of the ring: a
  * `struct answer` with client and server, followed by the DNS message. answers.h and resolver.h choose the messages.

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * Lets `weir observe` show the name to which a container connects, instead of only the address. For that, the agent
- * (weir's daemon, features/names/seen) gets a copy of each DNS answer that a container receives over UDP, and of each
- * query that policy drops. The packets are not changed. A "record" is such a copy: the DNS message behind a `struct
- * answer` with its client and server (answer-record.h). `context` is the state of the current packet.
+ * (features/names/seen) gets a copy of each DNS answer that a container receives over UDP, and of each query that
+ * policy drops. The packets are not changed. A "record" is such a copy: the DNS message behind a `struct answer` with
+ * its client and server (answer-record.h). `context` is the state of the current packet.
  */
 #pragma once
 #include "../event.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Redirects DNS traffic of containers to the agent, weir's daemon. In this file, "proxy" is the agent's DNS proxy, not
- * the L7 proxy. It listens in a network namespace of its own, in which every address is local, so the packets need no
- * translation. There are three cases.
+ * Redirects DNS traffic of containers to the agent. In this file, "proxy" is the agent's DNS proxy, not the L7 proxy.
+ * It listens in a network namespace of its own, in which every address is local, so the packets need no translation.
+ * There are three cases.
  *
  * The agent is required for containers whose rules allow DNS names, such as github.com (`proxy_require`). It must see
  * each answer in order to allow the addresses in it. So their queries over UDP and TCP are dropped while the agent is

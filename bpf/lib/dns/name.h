@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * The map of the DNS names that the BPF programs answer themselves (dns.h), such as those of services and of containers
- * on other hosts, which Docker's DNS server does not know. The agent, weir's daemon, writes it.
+ * on other hosts, which Docker's DNS server does not know. The agent writes it.
  *
- * Two projects may both have a `db`, so each name belongs to a "network group": a set of networks whose containers
- * reach each other without rules. A container sees only the names of its own groups.
+ * Two projects may both have a `db`, so each name belongs to a network group. A container sees only the names of its
+ * own groups.
  */
 #pragma once
 #include "../packet/addr.h"

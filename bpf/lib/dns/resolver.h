@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * The agent, weir's daemon, has to see the DNS traffic of containers: to enforce rules that allow names such as
- * github.com, and to show names in flows. But a container queries Docker's DNS server at 127.0.0.11, inside its own
- * network namespace, and Docker may forward the query from the host's namespace. Then no packet passes the container's
- * veth pair, where weir's other programs (the datapath) run.
+ * The agent has to see the DNS traffic of containers: to enforce rules that allow names such as github.com, and to show
+ * names in flows. But a container queries Docker's DNS server at 127.0.0.11, inside its own network namespace, and
+ * Docker may forward the query from the host's namespace. Then no packet passes the container's veth pair, where the
+ * datapath runs.
  *
  * So tc filters run on the container's loopback device. While the agent has sockets in that namespace, they pass the
  * queries to these sockets (`resolver_receive`). Otherwise they let Docker answer, and copy its answers to the agent

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Keeps a restart of the agent, weir's daemon, from delaying the DNS queries that it handles for containers. A client
- * would repeat a lost UDP query only after seconds. So the programs store each such query here, and delete it when its
- * answer passes. After a restart, the new agent process answers the queries that are left: those that arrived while no
- * agent ran, and those that the former process had read but not answered.
+ * Keeps a restart of the agent from delaying the DNS queries that it handles for containers. A client would repeat a
+ * lost UDP query only after seconds. So the programs store each such query here, and delete it when its answer passes.
+ * After a restart, the new agent process answers the queries that are left: those that arrived while no agent ran, and
+ * those that the former process had read but not answered.
  */
 #pragma once
 #include "answer-record.h"

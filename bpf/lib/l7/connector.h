@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * In some companies, the internet is reachable only through an HTTP proxy, the "upstream proxy". The "connector" is
- * weir's process that forwards the connections of containers to that proxy. This code runs in the connector's network
- * namespace, and assigns each new TCP connection, whatever its destination, to the connector's single listener on
- * 127.0.0.1. The packets keep their destination, so the accepted socket shows which server the client wants.
+ * In some companies, the internet is reachable only through an upstream proxy. The "connector" is weir's process that
+ * forwards the connections of containers to that proxy. This code runs in the connector's network namespace, and
+ * assigns each new TCP connection, whatever its destination, to the connector's single listener on 127.0.0.1. The
+ * packets keep their destination, so the accepted socket shows which server the client wants.
  */
 #pragma once
 #include "listener.h"

@@ -7,8 +7,8 @@
  * connection, with policy and translations as any other; the proxy answers in place of the server. The upstream leg is
  * the proxy's connection to the server, with the client's address as its source; no policy applies to it.
  *
- * A "set" is the number for the L7 rules of one side: the client's egress rules or the server's ingress rules. A "slot"
- * is the number of the proxy's listener that enforces one pair of sets (sets.h).
+ * A "set" is the number for the L7 rules of one side: the client's egress rules or the server's ingress rules. Each
+ * slot enforces one pair of sets (sets.h).
  *
  * Only the delivery changes: `proxy_place` gives one end the proxy's device and MAC addresses. The source MAC address
  * carries the slot to the program in the proxy's namespace (listener.h).

@@ -4,9 +4,8 @@
  * server's address and port, on which the proxy does not listen. This code runs in that namespace, and assigns each new
  * connection to the listening socket that has the connection's rules. `listener_receive` is the entry point.
  *
- * A "slot" is the number of one combination of L7 rules, and selects the listener. It arrives in the packet's source
- * MAC address (legs.h), and the accepted socket keeps it as its mark. For example, a SYN to 10.210.0.3:80 with slot 5
- * goes to the listener on 127.0.0.1:10005.
+ * The slot arrives in the packet's source MAC address (legs.h), and the accepted socket keeps it as its mark. For
+ * example, a SYN to 10.210.0.3:80 with slot 5 goes to the listener on 127.0.0.1:10005.
  *
  * Segments without a socket of their slot go to the listener too, which answers them with a reset. That ends
  * connections that were opened without the proxy or under other rules.

@@ -2,11 +2,10 @@
 /*
  * L7 rules restrict requests, such as HTTP paths, and a proxy process enforces them. The programs only have to know
  * whether a TCP connection has such rules, and which listener of the proxy gets it. This file has the maps for that,
- * which the agent (weir's daemon) writes.
+ * which the agent writes.
  *
  * A connection has two "sides": the client with its egress rules, and the server with its ingress rules. A "set" is the
- * number for the L7 rules of one side. A "slot" is the number of the listener that enforces one pair of sets. An
- * "identity" is the number by which policy refers to containers with the same labels, and the "peer" is the other end.
+ * number for the L7 rules of one side. Each slot enforces one pair of sets.
  *
  * For example, the client's egress rules for a server are set 3, and the server has no L7 rules, which is set 0.
  * weir_request gives the 3, and weir_slot leads from the pair (3, 0) to the listener that gets the connection (legs.h).

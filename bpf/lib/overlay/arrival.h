@@ -6,8 +6,7 @@
  *
  * This file checks which host has sent a packet, removes the tunnel's headers, and tries the fast path, which delivers
  * packets of known connections. Other packets take the slow path (overlay.h). For that path, `context->arrival` keeps
- * what the removed headers said: the sending host, and the sending container's "identity", the number by which policy
- * refers to it. A "node" is another host, and "mesh" refers to other clusters.
+ * what the removed headers said: the sending host, and the sending container's identity.
  */
 #pragma once
 #include <linux/if_packet.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * Packets between containers of different hosts travel in VXLAN, or in GRE inside WireGuard. Both headers carry the
- * sender's "identity", the number by which policy refers to a container. The definitions are in a file of their own,
- * because the programs for block lists (block.bpf.c) also read these headers.
+ * sender's identity. The definitions are in a file of their own, because the programs for block lists (block.bpf.c)
+ * also read these headers.
  */
 #pragma once
 #include <linux/if_ether.h>

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * Health probes show whether the containers of other hosts are reachable, and with which latency and packet size. To
- * test the right path, the BPF programs send them exactly like the packets of containers. The agent, weir's daemon,
- * writes a request to the VXLAN device (`health_send`). The programs of the other host return it with the same size,
- * also while no agent runs there (`health_receive`). The agent reads the replies from a ring buffer. A "node" is
- * another host, and "mesh" refers to hosts of other clusters.
+ * test the right path, the BPF programs send them exactly like the packets of containers. The agent writes a request to
+ * the VXLAN device (`health_send`). The programs of the other host return it with the same size, also while no agent
+ * runs there (`health_receive`). The agent reads the replies from a ring buffer.
  *
  * A probe is accepted only from a host of the cluster, as packets of containers are. In the tunnel it has an identity
  * that no container gets. Without a tunnel, its TTL shows that no host has forwarded it.

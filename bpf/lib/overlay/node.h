@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * What the BPF programs know about the other hosts ("nodes") of weir's cluster, so that containers of different hosts
- * can reach each other. The agent, weir's daemon, writes both maps.
+ * What the BPF programs know about the other hosts of weir's cluster, so that containers of different hosts can reach
+ * each other. The agent writes both maps.
  *
  * To send to a container of another host, the programs find the container in weir_ipcache, whose field `tunnel` has the
- * address of its host. weir_node maps that address to the path: outgoing interface (uplink), MAC addresses and MTU. For
- * received frames, weir_node_mac maps the source MAC address back to the host's address. Fields named `own_` describe
- * this host.
+ * address of its host. weir_node maps that address to the path: uplink, MAC addresses and MTU. For received frames,
+ * weir_node_mac maps the source MAC address back to the host's address. Fields named `own_` describe this host.
  */
 #pragma once
 #include <linux/if_ether.h>

@@ -4,10 +4,9 @@
  * common Ethernet segment. `overlay_send` sends a packet, and `tunnel_deliver` and `native_receive` receive one. A
  * host's own processes use the tunnel, too, to reach containers of other hosts.
  *
- * Policy on the receiving host decides by the sender's "identity", the number for all containers with the same labels.
- * VXLAN packets carry it as their VNI (VXLAN network identifier). So that it cannot be forged, the receiver accepts a
- * packet only from the host that owns the source address, and only with the identity that this address has in
- * weir_ipcache, the map of remote addresses.
+ * Policy on the receiving host decides by the sender's identity. VXLAN packets carry it as their VNI (VXLAN network
+ * identifier). So that it cannot be forged, the receiver accepts a packet only from the host that owns the source
+ * address, and only with the identity that this address has in weir_ipcache, the map of remote addresses.
  *
  * `entry->tunnel` is the address of a container's host, and `node` the path to that host (node.h). "Native" means
  * without a tunnel, and a "mesh host" belongs to another cluster, which is reached only through WireGuard.

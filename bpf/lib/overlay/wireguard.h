@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * Sends and receives the packets of containers through WireGuard, if traffic between hosts is encrypted or goes to
- * another cluster (the "mesh"). weir's WireGuard devices have no address and no route: the programs hand packets to
+ * another cluster of the mesh. weir's WireGuard devices have no address and no route: the programs hand packets to
  * them, and take packets from them.
  *
- * The receiver must learn the sender's "identity", the number by which policy refers to a container. So inside
- * WireGuard, a packet gets a further IP header and a GRE header (RFC 2890), whose key field is the identity. The
- * addresses in that IP header are no real ones, but numbers that stand for the WireGuard keys of both hosts. WireGuard
- * chooses the peer by the destination, and accepts a source only from the peer that has this key. So the source proves
- * which host has sent the packet.
+ * The receiver must learn the sender's identity. So inside WireGuard, a packet gets a further IP header and a GRE
+ * header (RFC 2890), whose key field is the identity. The addresses in that IP header are no real ones, but numbers
+ * that stand for the WireGuard keys of both hosts. WireGuard chooses the peer by the destination, and accepts a source
+ * only from the peer that has this key. So the source proves which host has sent the packet.
  *
  * Between clusters, the sender's egress policy may have allowed a packet for a container whose address belongs to
  * another container by now. So the IP header also has a "tag", a short hash of the identity that the sender expects at

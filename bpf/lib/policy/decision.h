@@ -4,10 +4,9 @@
  * opens the connection, and the ingress rules of the "responder". This host evaluates only the ends that are its own
  * containers, which have an `endpoint` number. `flow_decide` is the entry point, and verdict.h caches its result.
  *
- * Rules refer to "identities": numbers that stand for all containers with the same labels, for the host, or for
- * addresses outside ("the world"). In each lookup, the "subject" is the identity whose rules apply, and the "peer" that
- * of the other end. For example, web -> db:5432 needs an egress lookup with subject web and peer db, and an ingress
- * lookup with subject db and peer web. A `side` is what is known about one end (context.h).
+ * Rules refer to the identities of containers, of the host, or of addresses outside ("the world"). For example, web ->
+ * db:5432 needs an egress lookup with subject web and peer db, and an ingress lookup with subject db and peer web. A
+ * `side` is what is known about one end (context.h).
  */
 #pragma once
 #include "../service/balance.h"

@@ -5,8 +5,8 @@
  * and those from outside to published ports with `host-routing: direct`, where the BPF programs forward packets past
  * netfilter.
  *
- * The host's rules are in weir_policy like those of a container. Their "subject", the identity whose rules apply, is
- * IDENTITY_HOST. The "peer" is the client's identity, and its "class" a wider group, such as all addresses outside.
+ * The host's rules are in weir_policy like those of a container. Their subject is IDENTITY_HOST. The peer is the
+ * client, and its "class" a wider group, such as all addresses outside.
  */
 #pragma once
 #include "../event.h"

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Policy refers to "identities", but a packet has only addresses. An identity is a number: those in enum identity are
- * reserved, and the agent (weir's daemon) gives containers one for each set of labels. The IP cache finds the identity
- * of every address that is not a container of this host, by longest prefix match. Such an address belongs to this host,
- * to another host or a container there, to a CIDR that a rule names, or to "the world", which is everything else.
+ * Policy refers to identities, but a packet has only addresses. The identities in enum identity are reserved, and the
+ * agent gives out those of containers. The IP cache finds the identity of every address that is not a container of this
+ * host, by longest prefix match. Such an address belongs to this host, to another host or a container there, to a CIDR
+ * that a rule names, or to "the world", which is everything else.
  *
- * Despite the name, the kernel evicts nothing: only the agent adds and removes entries. A "floating address" is an
- * address for published ports that can move between hosts. A "network group" is a set of networks whose containers
- * reach each other without rules.
+ * Despite the name, the kernel evicts nothing: only the agent adds and removes entries.
  */
 #pragma once
 #include "../packet/addr.h"

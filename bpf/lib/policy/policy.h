@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * The user's rules in the form in which the BPF programs look them up. The agent, weir's daemon, compiles them into one
- * trie for the whole host: (generation, subject, peer, direction, protocol, port) -> verdict.
+ * The user's rules in the form in which the BPF programs look them up. The agent compiles them into one trie for the
+ * whole host: (generation, subject, peer, direction, protocol, port) -> verdict.
  *
- * Subject and peer are "identities": numbers that stand for all containers with the same labels, for the host, or for a
- * CIDR. The subject is the one whose rules apply, and the peer is the other end. For example, "db accepts web on TCP
+ * Subject and peer are the identities of containers, of the host, or of a CIDR. For example, "db accepts web on TCP
  * port 5432" is (7, db, web, ingress, TCP, 5432) -> allow. Protocol and port come last in the key because only they can
  * be wildcards: the trie returns the longest match.
  *

@@ -6,8 +6,8 @@
  * They never take the fast path, which checks neither secondary addresses nor next hops.
  *
  * Policy sees the two containers. An address is "behind" a container if the container forwards for it. So that a router
- * is no way around egress rules, the client's rules must allow that address too. Its identity, the number by which
- * policy refers to it, is put into `range` of the source or destination ("side") in the context.
+ * is no way around egress rules, the client's rules must allow that address too. Its identity is put into `range` of
+ * the source or destination ("side") in the context.
  *
  * For example, a container routes 192.168.7.0/24 via a VPN container. Its packet to 192.168.7.9 is delivered to the VPN
  * container if policy allows both that container and 192.168.7.9 as its destination.

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Load balancing: chooses one of several containers ("backends") for a connection to a "frontend", which is a published
- * port or a port of a service. A service has a list of "slots" in weir_backend, one for each unit of a backend's
- * weight. The hash of a new connection selects a slot, so repeated packets select the same one (`balance_choose`). When
- * the backend has replied, weir_balance stores the choice (`balance_store`), and later packets use it
- * (`balance_continue`). So a change of the backends does not move open connections.
+ * Load balancing: chooses one of several backends for a connection to a frontend. A service has a list of positions in
+ * weir_backend, one for each unit of a backend's weight. The hash of a new connection selects a position, so repeated
+ * packets select the same one (`balance_choose`). When the backend has replied, weir_balance stores the choice
+ * (`balance_store`), and later packets use it (`balance_continue`). So a change of the backends does not move open
+ * connections.
  *
  * With "affinity", all connections of a client get the same backend. A backend is "open" while it takes new
- * connections. It "drains" if it has no slot any more, but keeps the connections that it has. Times are in ticks of
+ * connections. It "drains" if it has no position any more, but keeps the connections that it has. Times are in ticks of
  * 1.07 s.
  */
 #pragma once
@@ -33,7 +33,7 @@ struct {
  */
 #define BALANCE_TICKS_SILENT 10
 
-/* Number of slots that are searched for a suitable backend. */
+/* Number of positions that are searched for a suitable backend. */
 #define BALANCE_TRIES 16
 
 enum fit {
@@ -161,14 +161,14 @@ __noinline int balance_continue(__u32 has_affinity, __u32 flags)
 }
 
 /*
- * Replaces the flow's destination by the backend of a slot, if that suits the packet or `is_required` is set. A backend
- * suits a packet that may open a connection unless the ports clash. It suits a later TCP segment or an ICMP error only
- * if it has that connection. Returns FIT_CONNECTED if it has replaced the destination, else FIT_CLASH.
+ * Replaces the flow's destination by the backend at a position, if that suits the packet or `is_required` is set. A
+ * backend suits a packet that may open a connection unless the ports clash. It suits a later TCP segment or an ICMP
+ * error only if it has that connection. Returns FIT_CONNECTED if it has replaced the destination, else FIT_CLASH.
  */
-__noinline int balance_try(__u32 service, __u32 slot, __u32 is_required)
+__noinline int balance_try(__u32 service, __u32 position, __u32 is_required)
 {
 	struct context *context = context_get();
-	const struct backend *backend = backend_find(service, slot);
+	const struct backend *backend = backend_find(service, position);
 	enum fit fit;
 
 	if (!context || !backend)
@@ -186,21 +186,22 @@ __noinline int balance_try(__u32 service, __u32 slot, __u32 is_required)
  * Replaces the flow's destination by a backend of the service that takes new connections. Returns whether there is
  * one.
  */
-__noinline int balance_choose(__u32 service, __u32 slots, __u32 has_affinity)
+__noinline int balance_choose(__u32 service, __u32 positions, __u32 has_affinity)
 {
 	const struct context *context = context_get();
 	__u32 hash;
 
-	if (!context || !slots)
+	if (!context || !positions)
 		return false;
 	hash = has_affinity ? hash_mix(hash_mix(hash_address(&context->packet.source) * 0x9e3779b1u))
 			    : hash_tuple(&context->packet.tuple);
 #pragma unroll
 	for (int i = 0; i < BALANCE_TRIES; i++) {
-		if (i < slots && balance_try(service, (hash + i) % slots, /* is_required */ false) == FIT_CONNECTED)
+		if (i < positions &&
+		    balance_try(service, (hash + i) % positions, /* is_required */ false) == FIT_CONNECTED)
 			return true;
 	}
-	return balance_try(service, hash % slots, /* is_required */ true) == FIT_CONNECTED;
+	return balance_try(service, hash % positions, /* is_required */ true) == FIT_CONNECTED;
 }
 
 /*

@@ -3,8 +3,7 @@
  * Lets IPv6 clients reach a published port whose container has only IPv4, by translating packets between the two
  * address families (RFC 7915). The container sees the gateway of its network with a masquerade port as the client, and
  * an entry in weir_nat maps its replies back. The flow in `context`, the state of the current packet, has the client's
- * IPv6 address and the container's IPv4 address. So policy sees the real client, and the connection has one entry. A
- * "frontend" is the published address and port.
+ * IPv6 address and the container's IPv4 address. So policy sees the real client, and the connection has one entry.
  *
  * For example, [2001:db8::7]:40000 connects to port 8080 of the host, which is published for 10.210.0.3:80. The
  * container gets an IPv4 packet from its gateway's address (`family_to_ipv4`). Its reply to the gateway becomes an IPv6

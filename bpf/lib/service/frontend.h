@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Finds the container behind a "frontend": a published port of the host, or a port of a service. For example, with `-p
- * 8080:80`, `frontend_resolve` replaces the destination 192.0.2.10:8080 by 10.210.0.3:80. It changes only `context`,
- * the state of the current packet, so that policy and events see the flow between client and container; the frame is
- * rewritten after the verdict. The connection's entry stores the frontend, and replies get it as their source.
+ * Finds the container behind a frontend. For example, with `-p 8080:80`, `frontend_resolve` replaces the destination
+ * 192.0.2.10:8080 by 10.210.0.3:80. It changes only `context`, the state of the current packet, so that policy and
+ * events see the flow between client and container; the frame is rewritten after the verdict. The connection's entry
+ * stores the frontend, and replies get it as their source.
  *
  * The container sees the client's own address, unless it could not reply to that address, as with an IPv6 link-local
  * one. The functions at the end masquerade such clients.
@@ -14,17 +14,16 @@
 #include "service.h"
 
 /*
- * Returns among how many slots the backend for this client is chosen. A slot is a position in the service's list of
- * backends (service.h). The backends of this host have the first slots, so a smaller number keeps the connection on
- * this host.
+ * Returns among how many positions the backend for this client is chosen. The backends of this host have the first
+ * positions in the service's list (service.h), so a smaller number keeps the connection on this host.
  */
-static __always_inline __u32 frontend_slots(const struct context *context, const struct service *service)
+static __always_inline __u32 frontend_positions(const struct context *context, const struct service *service)
 {
 	/* without a relay, other hosts drop packets with a source address that they do not know */
 	if (context->service.is_virtual)
-		return context->source.flags & ENDPOINT_SPANNED ? service->slots : service_near_slots(service);
-	return addr_is_link_local6(&context->packet.source) ? service_near_slots(service)
-							    : service_nearest_slots(service);
+		return context->source.flags & ENDPOINT_SPANNED ? service->slots : service_near_positions(service);
+	return addr_is_link_local6(&context->packet.source) ? service_near_positions(service)
+							    : service_nearest_positions(service);
 }
 
 /*
@@ -52,7 +51,7 @@ static __always_inline bool frontend_resolve(struct context *context, bool is_vi
 
 		context->service.translated =
 			balance_continue(has_affinity, service->flags) ||
-			balance_choose(service->id, frontend_slots(context, service), has_affinity);
+			balance_choose(service->id, frontend_positions(context, service), has_affinity);
 		return context->service.translated;
 	}
 	context->service.translated = true;

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Keeps connections open when their packets begin to arrive through another host. That happens with a "floating
- * address": a service's address that can move between hosts. The host that receives a client's packet forwards
- * ("relays") it to the container that serves it, the backend (relay.h). Replies must return through the same host,
- * which is what "path" means here.
+ * Keeps connections open when their packets begin to arrive through another host. That happens with a floating address.
+ * The host that receives a client's packet forwards ("relays") it to the container that serves it, the backend
+ * (relay.h). Replies must return through the same host, which is what "path" means here.
  *
  * For example, a client reaches a backend on host c through host a. Then the address moves to host b, or the router
  * chooses b as its next hop. netfilter on b picks the same backend (network/datapath/floating). On c, the packet has

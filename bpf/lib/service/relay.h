@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Lets a client use a service's published port on one host, although the container that serves it (the "backend") runs
- * on another. The host with the port is the "relay". It chooses the backend, and sends the packet through the tunnel
- * between the hosts, with the client's address unchanged. The tunnel header has RELAY_IDENTITY instead of a container's
- * identity. The backend's host applies policy to that client, and sends replies back to the relay, which gives them the
- * published address. These packets use the tunnel even where containers need none (native routing), because neither
- * their addresses nor a route show their path.
+ * Lets a client use a service's published port on one host, although the backend runs on another. The host with the
+ * port is the "relay". It chooses the backend, and sends the packet through the tunnel between the hosts, with the
+ * client's address unchanged. The tunnel header has RELAY_IDENTITY instead of a container's identity. The backend's
+ * host applies policy to that client, and sends replies back to the relay, which gives them the published address.
+ * These packets use the tunnel even where containers need none (native routing), because neither their addresses nor a
+ * route show their path.
  *
  * For example, a client connects to port 8080 of host a, and the backend runs on host b. The packet passes
  * `relay_forward` on a and `relay_receive` on b. The reply passes `relay_reply` on b, then `relay_deliver` and

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * A client can reach a service's container (a "backend") on this host through a published port of another host. That
- * host forwards ("relays") the packets through the tunnel with the client's address (relay.h). This file has the checks
- * on the backend's host. weir_relayed lists the ports that take relayed connections, so that another host cannot relay
- * clients to any other port. And a relayed client never counts as this host itself, whatever its address is.
+ * A client can reach a service's backend on this host through a published port of another host. That host forwards
+ * ("relays") the packets through the tunnel with the client's address (relay.h). This file has the checks on the
+ * backend's host. weir_relayed lists the ports that take relayed connections, so that another host cannot relay clients
+ * to any other port. And a relayed client never counts as this host itself, whatever its address is.
  */
 #pragma once
 #include "../context.h"

@@ -5,7 +5,7 @@
  *
  * This file has the maps that lead from a frontend to its containers, which the agent writes. For example, `-p 8080:80`
  * gives weir_service the key 0.0.0.0:8080/TCP, whose value has the container's address and port 80. For a service, the
- * value names a list in weir_backend instead. A position in that list is a "slot", and each new connection picks one.
+ * value names a list in weir_backend instead. Each new connection picks a position in that list.
  */
 #pragma once
 #include "../policy/ipcache.h"
@@ -27,27 +27,27 @@ enum service_flag {
 
 struct service {
 	struct addr address; /* of the container */
-	__be16 port;	     /* of the container; if balanced, the number of slots for backends on other hosts */
+	__be16 port;	     /* of the container; if balanced, the number of positions for backends on other hosts */
 	__u8 flags;	     /* enum service_flag */
 	__u8 unused;
-	__u32 id;	/* if balanced: `service` in the keys of its slots in weir_backend */
+	__u32 id;	/* if balanced: `service` in the keys of its positions in weir_backend */
 	__u32 slots;	/* number of entries in weir_backend */
 	__u32 affinity; /* time for which a client keeps its backend, in ticks; 0 = none */
 };
 
-/* Returns the number of slots for "near" backends, those of this host. Those on other hosts have the last slots. */
-static __always_inline __u32 service_near_slots(const struct service *service)
+/* Returns the number of positions for "near" backends, those of this host. Those on other hosts have the last positions. */
+static __always_inline __u32 service_near_positions(const struct service *service)
 {
 	return service->slots - bpf_ntohs(service->port);
 }
 
 /*
- * Returns `service_near_slots`, or the number of all slots if this host has no backend or the service is from
+ * Returns `service_near_positions`, or the number of all positions if this host has no backend or the service is from
  * Kubernetes, which does not prefer local backends.
  */
-static __always_inline __u32 service_nearest_slots(const struct service *service)
+static __always_inline __u32 service_nearest_positions(const struct service *service)
 {
-	const __u32 near = service_near_slots(service);
+	const __u32 near = service_near_positions(service);
 
 	return near && !(service->flags & SERVICE_KUBERNETES) ? near : service->slots;
 }
@@ -85,23 +85,23 @@ struct {
 } weir_frontend SEC(".maps");
 
 /*
- * Slot of a service -> backend. A backend has as many slots as its weight, and only backends that take new connections
- * have any. Slots never change while a service refers to them: a change of backends has a new id.
- * With service 0, the slot is the number of a backend that takes new connections.
+ * Position of a service -> backend. A backend has as many positions as its weight, and only backends that take new
+ * connections have any. Positions never change while a service refers to them: a change of backends has a new id. With
+ * service 0, the position is the number of a backend that takes new connections.
  */
 struct backend_key {
 	__u32 service;
-	__u32 slot;
+	__u32 slot; /* the position; map migration goes by this name */
 };
 
 struct backend {
 	struct addr address;
 	__be16 port;  /* 0 = the port that the client uses */
-	__u16 number; /* identifies the backend on this host, whatever its slots are */
+	__u16 number; /* identifies the backend on this host, whatever its positions are */
 };
 
 /*
- * @map list of a service's backends, and a position (slot) in that list → address and port of the backend | agent |
+ * @map list of a service's backends, and a position in that list → address and port of the backend | agent |
  * rebuilt
  */
 struct {
@@ -117,10 +117,10 @@ struct {
 	__type(value, struct backend);
 } weir_backend SEC(".maps");
 
-/* Returns the backend in a slot of a service, or NULL. With service 0, `slot` is the backend's number instead. */
-static __always_inline const struct backend *backend_find(__u32 service, __u32 slot)
+/* Returns the backend in a position of a service, or NULL. With service 0, `position` is the backend's number instead. */
+static __always_inline const struct backend *backend_find(__u32 service, __u32 position)
 {
-	struct backend_key key = { .service = service, .slot = slot };
+	struct backend_key key = { .service = service, .slot = position };
 
 	return bpf_map_lookup_elem(&weir_backend, &key);
 }

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
  * Lets the host's own processes reach published ports and services, without a proxy process such as docker-proxy. If a
- * socket connects or sends to such a port (the "frontend"), the programs replace the destination by the address of a
- * container (the "backend") before there is a packet. `socket_resolve` decides that. The programs are attached to the
- * root cgroup, which contains all processes of the machine, so they ignore sockets outside the host's network
- * namespace.
+ * socket connects or sends to such a frontend, the programs replace the destination by the address of a backend before
+ * there is a packet. `socket_resolve` decides that. The programs are attached to the root cgroup, which contains all
+ * processes of the machine, so they ignore sockets outside the host's network namespace.
  *
  * For example, `curl 127.0.0.1:8080` on the host really connects to 10.210.0.3:80. `getpeername` and `recvmsg`
  * translate that back, so the process still sees 127.0.0.1:8080. A "cookie" is the kernel's unique number for a socket
@@ -178,9 +177,9 @@ static __always_inline bool is_local_address(const struct addr *address)
  */
 static __always_inline const struct backend *socket_choose(const struct service *service, __u64 socket)
 {
-	const __u32 slots = service_nearest_slots(service);
+	const __u32 positions = service_nearest_positions(service);
 
-	return slots ? backend_find(service->id, hash_mix(socket * 0x9e3779b1u) % slots) : 0;
+	return positions ? backend_find(service->id, hash_mix(socket * 0x9e3779b1u) % positions) : 0;
 }
 
 /*

@@ -6,8 +6,7 @@
  * the tables report back to the BPF programs.
  *
  * The alternative is "direct host routing", in which the programs forward and translate packets themselves (deliver.h).
- * Even then, an IPv4 packet that needs fragmenting passes the stack. A "frontend" is the published port or service
- * address that a client has used.
+ * Even then, an IPv4 packet that needs fragmenting passes the stack.
  */
 #pragma once
 #include "../connection/nat.h"

@@ -19,7 +19,7 @@ const TURN = 8192;
 const MAX_BYTES = 96 * 1024 * 1024;
 /** The buffer of a collector grows by this many bytes at a time. */
 const STEP = 65_536;
-/** The seed is random, so that the author of a list cannot choose names that share a slot. */
+/** The seed is random, so that the author of a list cannot choose names that share a bucket. */
 const SEED = randomInt(2 ** 30);
 
 export interface StoredDomain extends DomainEntry {
@@ -44,12 +44,12 @@ export class DomainSet {
   /** No entry expires before this time. */
   firstExpiry = NEVER;
   bytes: Buffer;
-  /** Each slot has the offset of a record plus one, or 0. At least half of them are free. */
-  readonly #slots: Uint32Array;
+  /** Each bucket has the offset of a record plus one, or 0. At least half of them are free. */
+  readonly #buckets: Uint32Array;
 
   private constructor(bytes: Buffer, count: number) {
     this.bytes = bytes;
-    this.#slots = new Uint32Array(2 ** Math.ceil(Math.log2(2 * count + 1)));
+    this.#buckets = new Uint32Array(2 ** Math.ceil(Math.log2(2 * count + 1)));
   }
 
   /** Builds a set in the buffer of these records. Of equal entries, it keeps one with the latest expiry time. */
@@ -59,12 +59,12 @@ export class DomainSet {
     const set = new DomainSet(bytes, count);
     for (let at = 0; count > 0; count--) {
       const entry = readRecord(bytes, at);
-      const [slot, size] = [set.#findSlot(entry), NAME + entry.name.length];
-      const equal = set.#slots[slot]! - 1;
+      const [bucket, size] = [set.#findBucket(entry), NAME + entry.name.length];
+      const equal = set.#buckets[bucket]! - 1;
       if (equal >= 0) bytes.writeUInt32LE(Math.max(entry.until, bytes.readUInt32LE(equal)), equal);
       else {
         if (end < at) bytes.copyWithin(end, at, at + size);
-        set.#slots[slot] = end + 1;
+        set.#buckets[bucket] = end + 1;
         set.firstExpiry = Math.min(set.firstExpiry, entry.until);
         set.size++;
         end += size;
@@ -77,15 +77,15 @@ export class DomainSet {
   }
 
   has(entry: DomainEntry): boolean {
-    return this.#slots[this.#findSlot(entry)] !== 0;
+    return this.#buckets[this.#findBucket(entry)] !== 0;
   }
 
   /** Returns the entries with exactly this name, also expired ones. */
   named(name: string): StoredDomain[] {
     const found: StoredDomain[] = [];
-    const mask = this.#slots.length - 1;
-    for (let slot = hashName(name) & mask; this.#slots[slot] !== 0; slot = (slot + 1) & mask) {
-      const at = this.#slots[slot]! - 1;
+    const mask = this.#buckets.length - 1;
+    for (let bucket = hashName(name) & mask; this.#buckets[bucket] !== 0; bucket = (bucket + 1) & mask) {
+      const at = this.#buckets[bucket]! - 1;
       if (this.#hasNameAt(at, name)) found.push(readRecord(this.bytes, at));
     }
     return found;
@@ -126,12 +126,12 @@ export class DomainSet {
     }
   }
 
-  /** Returns the slot of an entry, or the free one in which it belongs. */
-  #findSlot({ name, flags }: DomainEntry): number {
-    const mask = this.#slots.length - 1;
-    for (let slot = hashName(name) & mask; ; slot = (slot + 1) & mask) {
-      const at = this.#slots[slot]! - 1;
-      if (at < 0 || (this.bytes[at + FLAGS] === flags && this.#hasNameAt(at, name))) return slot;
+  /** Returns the bucket of an entry, or the free one in which it belongs. */
+  #findBucket({ name, flags }: DomainEntry): number {
+    const mask = this.#buckets.length - 1;
+    for (let bucket = hashName(name) & mask; ; bucket = (bucket + 1) & mask) {
+      const at = this.#buckets[bucket]! - 1;
+      if (at < 0 || (this.bytes[at + FLAGS] === flags && this.#hasNameAt(at, name))) return bucket;
     }
   }
 

@@ -9,8 +9,9 @@
  * fixed size. If it is too small or far too large, the programs are loaded again with a new map, and replace the
  * attached ones only after that map is filled.
  *
- * Example: the map has 4,096 slots, and an import brings 100,000 addresses. The new map gets 262,144 slots, the next
- * power of two above twice that number. The old programs keep dropping by the old map until the new ones are attached.
+ * Example: the map has room for 4,096 entries, and an import brings 100,000 addresses. The new map has room for
+ * 262,144, the next power of two above twice that number. The old programs keep dropping by the old map until the new
+ * ones are attached.
  *
  * A "group" is the union of the lists that drop the same packets; group 0 drops all packets of its addresses. The
  * "rules" tell the programs which ports each other group drops (../scope.ts).

@@ -3,8 +3,7 @@
  * that of netavark (Podman). The handlers of both translate a call to the types here, so that attachments.ts can
  * connect containers without knowing the protocol.
  *
- * An "attachment" is one interface of a container on a network. A "guest" is a container that uses the network
- * namespace of another one, its "owner" (network/endpoint/guests.ts).
+ * An "attachment" is one interface of a container on a network.
  */
 import { createHash } from 'node:crypto';
 import type { LinkRoute, PortRequest } from '../../../network/datapath/index.ts';

@@ -1,8 +1,7 @@
 /**
  * nerdctl, containerd's Docker-like CLI, does not call weir's network plugin when it renames a container, or when it
- * starts a "guest": a container in the network namespace of another one (`--network container:NAME`). weir must still
- * learn the new name, and apply the rules in the guest's labels. So this file finds both in containerd's list of
- * containers, for ../unreported.ts and ../guest-sync.ts.
+ * starts a guest. weir must still learn the new name, and apply the rules in the guest's labels. So this file finds
+ * both in containerd's list of containers, for ../unreported.ts and ../guest-sync.ts.
  */
 import {
   configuresWeir,

@@ -1,8 +1,8 @@
 /**
- * Podman does not call weir's network plugin when it renames a container, or when it starts a "guest": a container in
- * the network namespace of a pod or of another container. This file finds both in Podman's database (`store`), for the
- * containers that are `connected` to weir's networks. ../unreported.ts then applies the new names, and warns about
- * `idleLabels`: a guest's weir labels, other than rules, which have no effect because it has no interface of its own.
+ * Podman does not call weir's network plugin when it renames a container, or when it starts a guest. This file finds
+ * both in Podman's database (`store`), for the containers that are `connected` to weir's networks. ../unreported.ts
+ * then applies the new names, and warns about `idleLabels`: a guest's weir labels, other than rules, which have no
+ * effect because it has no interface of its own.
  */
 import type { Container } from '../../../network/endpoint/index.ts';
 import { isPolicyKey } from '../../../policy/index.ts';

@@ -4,8 +4,8 @@
  * container, through the same program as the plugin, the "relay" (../relay.c).
  *
  * The hook refuses a container whose rules would not apply, for example because it is on Podman's default network.
- * Rules that come only from its image do not count. For a "guest", a container that uses another one's network
- * namespace, the hook puts the rules into force before the first packet.
+ * Rules that come only from its image do not count. For a guest, the hook puts the rules into force before the first
+ * packet.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

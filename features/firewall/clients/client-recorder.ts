@@ -4,7 +4,7 @@
  * --firewall` then writes rules that allow them.
  *
  * The clients have two sources. nftables tables collect those that pass netfilter (client-tables.ts). The clients of
- * the ports that weir publishes are in the connection table of weir's BPF programs, the "datapath".
+ * the ports that weir publishes are in the connection table of the datapath.
  */
 import { setImmediate } from 'node:timers/promises';
 import type { Datapath } from '../../../network/datapath/index.ts';

@@ -2,7 +2,7 @@
  * Lists the open connections to which the host firewall applies, so that the preview of a policy change can show which
  * of them it would affect. These are the connections from other machines to an address of this host. That includes
  * "floating" addresses, which move between the hosts of a cluster. Two sources are needed, because netfilter does not
- * track the connections to published ports that weir's BPF programs (the "datapath") translate.
+ * track the connections to published ports that the datapath translates.
  */
 import type { Datapath } from '../../../network/datapath/index.ts';
 import { openTrackedConnections } from '../../../base/kernel/index.ts';

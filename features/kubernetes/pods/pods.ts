@@ -6,7 +6,7 @@
  * The CNI plugin calls `find` when a pod starts. Unlike a Docker container's labels, those of a pod and its namespace
  * can change later; `update` then gives the running pod its new identity. Mistakes in annotations become Kubernetes
  * Events and warnings of `weir status`. The objects are read from the "view", this host's cache of the API server,
- * which after a restart begins with a copy on disk. An "endpoint" is a pod's attachment to weir's network.
+ * which after a restart begins with a copy on disk.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type api, CONTAINER_LABELS, describeError, Listeners, UserError } from '../../../base/core/index.ts';

@@ -4,8 +4,7 @@
  * `toServices`, the entities `cluster` and `kube-apiserver`, and named ports.
  *
  * For example, `toServices` for the Service `shop/db` becomes `toEndpoints` with that Service's pod selector. If the
- * Service changes, the object is expanded again. An "item" is one element of a rule's `ingress` or `egress`, and its
- * "peers" are the other ends that it matches. An "entity" is Cilium's name for a fixed group of peers, such as `host`.
+ * Service changes, the object is expanded again.
  */
 import { parseCidr } from '../../../base/core/index.ts';
 import { namedPortKey, POD_SOURCE } from '../../../base/identity/index.ts';

@@ -1,6 +1,6 @@
 /**
  * Makes the `ipBlock` of a Kubernetes NetworkPolicy, a CIDR with exceptions, match pods and this host. weir's datapath
- * knows those by their identity, which is their set of labels, so a rule on addresses alone would never match them.
+ * knows those by their identity, so a rule on addresses alone would never match them.
  *
  * Instead, a pod gets a label for each block that contains its address, and the rule selects that label. For example,
  * the block 10.244.1.0/24 gives the pod 10.244.1.7 the label `weir:ip-block=10.244.1.0/24`. A rule only ever requires

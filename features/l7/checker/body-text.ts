@@ -1,5 +1,5 @@
 /**
- * Writes and parses the line that says what the body of a request does. Rules can restrict these "operations", such as
+ * Writes and parses the line that says what the body of a request does. Rules can restrict these operations, such as
  * the branches that a git push changes. A helper process parses the body (checker.ts), and gives HAProxy this line.
  * HAProxy appends it to the text that it matches against the rules' regular expressions, and to its log, from which the
  * agent parses it again.

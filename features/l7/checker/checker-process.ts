@@ -1,7 +1,7 @@
 /**
- * Describes how the agent starts and health-checks the "checker" (checker.ts). That helper process parses request
- * bodies for HAProxy, so that rules can restrict what a git push, a GraphQL request or an MCP call does. Like HAProxy,
- * it outlives the agent. It runs as another user than HAProxy, and the two share only a folder with a socket.
+ * Describes how the agent starts and health-checks the checker (checker.ts). That helper process parses request bodies
+ * for HAProxy, so that rules can restrict what a git push, a GraphQL request or an MCP call does. Like HAProxy, it
+ * outlives the agent. It runs as another user than HAProxy, and the two share only a folder with a socket.
  */
 import { createHash } from 'node:crypto';
 import { chmodSync, chownSync, closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';

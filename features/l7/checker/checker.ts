@@ -1,7 +1,7 @@
 /**
- * The main file of the "checker", a helper process of HAProxy. Some rules restrict what the body of a request does,
- * such as which branches a git push changes. HAProxy cannot parse such bodies, so it sends the start of a body here,
- * over its protocol SPOP. The checker answers with the "operations" in the body, such as `push refs/heads/main` or
+ * The main file of the checker, a helper process of HAProxy. Some rules restrict what the body of a request does, such
+ * as which branches a git push changes. HAProxy cannot parse such bodies, so it sends the start of a body here, over
+ * its protocol SPOP. The checker answers with the operations in the body, such as `push refs/heads/main` or
  * `tool search`, and HAProxy compares them with the rules.
  *
  * The answer sets four variables in HAProxy. `body` has the operations, or the reason why they are unknown

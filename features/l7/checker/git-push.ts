@@ -1,7 +1,7 @@
 /**
  * Lists what a git push over HTTP changes, so that rules can allow pushes to some branches only. The result is a list
- * of "operations": `push REF`, `delete REF` and `option NAME`. For anything doubtful it throws `Unreadable`, which
- * denies the request.
+ * of operations: `push REF`, `delete REF` and `option NAME`. For anything doubtful it throws `Unreadable`, which denies
+ * the request.
  *
  * The body (see gitprotocol-pack) is a series of packets, each with its length in four hex digits, and `0000` ends a
  * list. The commands come first, then the push options. The pack comes last, and is not read, so the start of the body

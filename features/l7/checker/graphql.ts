@@ -1,6 +1,6 @@
 /**
  * Lists what a GraphQL request does, so that rules can allow single mutations. The result is a list of weir's
- * "operations", which HAProxy compares with the rules. For example, `mutation { a: addComment(…) { … } }` gives
+ * operations, which HAProxy compares with the rules. For example, `mutation { a: addComment(…) { … } }` gives
  * `mutation addComment`. All queries give the one operation `query`. `Unreadable` denies the request.
  *
  * A client must not be able to hide a mutation. So a mutation counts by the fields at its root, whatever their aliases

@@ -2,7 +2,7 @@
  * Lists what a request to a server of the Model Context Protocol (MCP) does, so that rules can allow single tools. The
  * body is JSON-RPC: one message, or a list of them.
  *
- * The result is a list of "operations", which HAProxy compares with the rules. A call of the tool `search` is the
+ * The result is a list of operations, which HAProxy compares with the rules. A call of the tool `search` is the
  * operation `tool search`, and another method is `call METHOD`. The methods in `HOUSEKEEPING` are no operations, so no
  * rule has to list them. `Unreadable` denies the request.
  */

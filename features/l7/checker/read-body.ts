@@ -1,7 +1,7 @@
 /**
  * Lists what the body of an HTTP request does, for rules that method and path cannot express, such as "push only to
  * these branches". It recognizes a git push, a GraphQL request, an MCP message or a plain JSON object, and returns its
- * "operations": `push refs/heads/main`, `mutation addComment`, `tool search` or `field title`.
+ * operations: `push refs/heads/main`, `mutation addComment`, `tool search` or `field title`.
  *
  * This runs in a helper process that has no rules (checker.ts); HAProxy compares the result with them. A body that a
  * server could interpret differently counts as unreadable, and so is denied.

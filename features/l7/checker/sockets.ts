@@ -1,7 +1,7 @@
 /**
- * The paths of the Unix sockets of the "checker", the helper process that parses request bodies for HAProxy
- * (checker.ts). HAProxy sends bodies to one socket, and the agent checks the process's health at another. The checker
- * cannot enter HAProxy's folder, so it inherits a descriptor of the subfolder with HAProxy's socket.
+ * The paths of the Unix sockets of the checker (checker.ts). HAProxy sends bodies to one socket, and the agent checks
+ * the process's health at another. The checker cannot enter HAProxy's folder, so it inherits a descriptor of the
+ * subfolder with HAProxy's socket.
  */
 
 /** The checker's path of the folder that it shares with HAProxy. */

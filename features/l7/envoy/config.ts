@@ -1,7 +1,7 @@
 /**
  * Generates the configuration with which Envoy starts, on hosts where it enforces weir's rules on HTTP and TLS server
- * names (`proxy-engine: envoy`). The eBPF datapath redirects each connection to a local port, a "slot", that stands for
- * its rules (../engine.ts).
+ * names (`proxy-engine: envoy`). The eBPF datapath redirects each connection to the slot that stands for its rules
+ * (../engine.ts).
  *
  * The configuration has no rules, and listens on the ports of all possible slots, because Envoy closes the connections
  * of a listener that changes. The rules are in separate files (resources.ts), as "decisions": conditions whose names

@@ -2,10 +2,9 @@
  * Translates weir's L7 rules into a form that Envoy can evaluate, and from which the agent can tell which rule has
  * allowed or denied a request. This is for hosts with `proxy-engine: envoy`.
  *
- * The input is a "slot": a listening port of the proxy, with the rules of two "sides", the client (egress) and the
- * server (ingress). A side has a "layer" for each source of rules, such as the container or its network. A request must
- * match one "clause" (alternative, such as `GET /a`) of each layer. A side in audit mode only reports what it would
- * deny.
+ * The input is a slot, with the rules of two "sides", the client (egress) and the server (ingress). A side has a
+ * "layer" for each source of rules, such as the container or its network. A request must match one "clause"
+ * (alternative, such as `GET /a`) of each layer. A side in audit mode only reports what it would deny.
  *
  * The output is a list of "decisions": conditions whose names contain a verdict and a rule's number. Envoy takes the
  * first that matches, and logs its name. So the order is:

@@ -3,11 +3,10 @@
  * envoy` instead of the default HAProxy. Envoy does not intercept (decrypt) TLS here, so rules that need that allow
  * nothing.
  *
- * The class implements `Engine`, the agent's interface to a proxy (../engine.ts). `apply` gets the rules as "slots":
- * listening ports, each with the rules for its connections. It translates each slot into "decisions", an ordered list
- * of conditions with verdicts (decisions.ts). It writes them to the files that Envoy watches, and waits until Envoy's
- * statistics show the new version. A background task turns Envoy's access log into the records of requests that `weir
- * observe` shows.
+ * The class implements `Engine`, the agent's interface to a proxy (../engine.ts). `apply` gets the rules as slots. It
+ * translates each slot into "decisions", an ordered list of conditions with verdicts (decisions.ts). It writes them to
+ * the files that Envoy watches, and waits until Envoy's statistics show the new version. A background task turns
+ * Envoy's access log into the records of requests that `weir observe` shows.
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';

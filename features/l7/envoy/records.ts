@@ -5,8 +5,7 @@
  *
  * weir gives Envoy its rules as named conditions, "decisions". A line has the name of the first one that has matched,
  * such as `1.0000002 allowed egress 3`, which contains the verdict, the direction and the rule's number (decisions.ts).
- * A line without a decision means that Envoy has refused the request before any rule matched. A "slot" is the number of
- * the proxy's listening port, which determines the rules of a connection.
+ * A line without a decision means that Envoy has refused the request before any rule matched.
  */
 import type { Direction, HttpRequest } from '../../../policy/index.ts';
 import { FIRST_PORT, type RequestRecord, type SocketAddress } from '../engine.ts';

@@ -1,7 +1,6 @@
 /**
  * Builds the two files from which Envoy reads weir's L7 rules, one for HTTP and one for TLS server names. Envoy calls
- * their content resources. A "slot" is a listening port of the proxy, with the rules for the connections that are
- * redirected to it (../engine.ts). These rules are a list of "decisions": conditions whose names contain a verdict,
+ * their content resources. The rules of a slot are a list of "decisions": conditions whose names contain a verdict,
  * such as `1.0000002 allowed egress 3`. The first that matches wins (decisions.ts).
  *
  * Envoy reads a file again when it is replaced. That changes no listener, so no connection is closed. All slots share the

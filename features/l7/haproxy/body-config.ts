@@ -1,12 +1,12 @@
 /**
  * The part of HAProxy's configuration for rules on what the body of a request does. For example, a user allows a
  * container to comment on GitHub's pull requests, but not to merge them: both are `POST /graphql`, and only the
- * "operation" in the body differs.
+ * operation in the body differs.
  *
- * HAProxy cannot parse a git push or a GraphQL document, so a separate process, the "checker", lists the operations in
- * the body. A map lookup first tells whether a rule on operations fits a request. Only then does the request take the
- * "detour": it goes to the section of check-config.ts, which asks the checker, and then returns to its frontend. On the
- * detour it waits for its body, up to the size of HAProxy's buffer; the rest of a push is never held back.
+ * HAProxy cannot parse a git push or a GraphQL document, so the checker lists the operations in the body. A map lookup
+ * first tells whether a rule on operations fits a request. Only then does the request take the "detour": it goes to the
+ * section of check-config.ts, which asks the checker, and then returns to its frontend. On the detour it waits for its
+ * body, up to the size of HAProxy's buffer; the rest of a push is never held back.
  *
  * HAProxy decides by matching patterns against the request's "key", a text with its target, method, host and headers.
  * When the request returns, the checker's answer becomes the last line of the key. No client can forge that line,

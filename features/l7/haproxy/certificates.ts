@@ -4,8 +4,7 @@
  * running process, and also writes them to files for HAProxy's next start.
  *
  * A "list" is a crt-list: the certificates of one listener, from which HAProxy chooses by server name. All clients
- * share the lists `list0`, `list1` and so on. Some slots (numbered listeners, each for one combination of rules) also
- * have a list of their own; see terminating.ts.
+ * share the lists `list0`, `list1` and so on. Some slots also have a list of their own; see terminating.ts.
  *
  * An update calls `write`, then `add`, then changes the maps that lead names to listeners, and then calls
  * `removeOthers`. In this order, no name ever leads to a listener that lacks its certificate.

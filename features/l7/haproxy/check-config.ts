@@ -1,8 +1,8 @@
 /**
  * The section of HAProxy's configuration that has the body of a request examined. Users' rules can depend on the
  * operations in a body, such as a GraphQL mutation or the branches of a git push, which HAProxy cannot parse. So this
- * section sends the body to the "checker", a separate process (features/l7/checker/checker.ts), through SPOE, HAProxy's
- * filter for calling external programs.
+ * section sends the body to the checker (features/l7/checker/checker.ts), through SPOE, HAProxy's filter for calling
+ * external programs.
  *
  * Only the requests that need the checker come here, over a Unix socket (body-config.ts chooses them). The section adds
  * the checker's answer as a header, and sends the request back to an additional listener of its frontend, which decides
@@ -10,8 +10,8 @@
  *
  *     client ─► frontend ─► check ─► frontend again ─► server
  *
- * On the way, the PROXY protocol carries the addresses, the server name and the "slot": the number of the listener at
- * which the request first arrived, which selects its rules.
+ * On the way, the PROXY protocol carries the addresses, the server name, and the slot at which the request first
+ * arrived, which selects its rules.
  *
  * This detour is needed because the filter cannot be in the sections that connect to servers. HAProxy never ends or
  * logs a stream with a filter after a rule has rejected its response, and those sections do reject responses

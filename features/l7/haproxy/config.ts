@@ -8,10 +8,8 @@
  * text from each request, the "key", looks it up in a map of patterns (maps.ts), and acts on the result. Rules affect
  * the configuration only through the options `changedNames` and `tls`.
  *
- * A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
- * rules (features/l7/engine.ts). Each listener is named after the number of its slot, which HAProxy's `so_name`
- * returns. This file has the global settings and the frontends of the slots; the other files named *-config.ts add the
- * rest.
+ * Each listener is named after the number of its slot, which HAProxy's `so_name` returns. This file has the global
+ * settings and the frontends of the slots; the other files named *-config.ts add the rest.
  */
 import { SLOTS } from '../engine.ts';
 import { connectionLimits, HELLO_MS, MAX_HEADERS } from '../limits.ts';

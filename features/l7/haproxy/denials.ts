@@ -1,5 +1,5 @@
 /**
- * Enforces the label `weir.egress-deny` (or `--deny`) in HAProxy. Each "entry" of the label forbids a host, or some
+ * Enforces the label `weir.egress-deny` (or `--deny`) in HAProxy. Each entry of the label forbids a host, or some
  * requests to it, by method, path or the operations in the body. This file translates the entries into PCRE patterns,
  * which HAProxy tests before any rule that allows.
  *
@@ -10,8 +10,8 @@
  *   request, that part of every entry counts as matching.
  *
  * The patterns match the request's "key": a text whose lines are the target, the method, the host, a filler and the
- * headers (branch.ts). So `(?:LINE){3}` skips towards the headers. If an entry needs the body, the "checker", a
- * separate process, has listed the body's operations in a last line (body-config.ts).
+ * headers (branch.ts). So `(?:LINE){3}` skips towards the headers. If an entry needs the body, the checker has listed
+ * the body's operations in a last line (body-config.ts).
  */
 import {
   BODY_HEADER,

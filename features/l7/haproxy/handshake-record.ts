@@ -4,10 +4,9 @@
  * only in HAProxy's error log. This file defines the format of that log, and turns its lines into the records that
  * `weir observe` shows.
  *
- * A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
- * rules (features/l7/engine.ts). Most slots forward an intercepted connection to an internal listener, which does the
- * handshake. Some have a "terminating" listener that does the handshake itself, and so also fails it for names that the
- * rules do not allow (terminating.ts).
+ * Most slots forward an intercepted connection to an internal listener, which does the handshake. Some have a
+ * "terminating" listener that does the handshake itself, and so also fails it for names that the rules do not allow
+ * (terminating.ts).
  */
 import { type RequestRecord, type Slot, UNTRUSTED } from '../engine.ts';
 import { HELLO_MS } from '../limits.ts';

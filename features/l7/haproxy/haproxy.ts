@@ -7,11 +7,7 @@
  * Changed rules reach the running process as maps (HAProxy's lookup tables), through its control socket. Only a change
  * of the configuration needs a new process, such as a further header to change or a new CA.
  *
- * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
- *   rules (features/l7/engine.ts).
  * - A "site" is a group of server names whose TLS the proxy intercepts (decrypts), and which have the same rules.
- * - The "checker" is a second process, which lists the operations in the body of a request, such as a GraphQL mutation,
- *   for HAProxy (features/l7/checker/checker.ts).
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';

@@ -3,11 +3,8 @@
  * to add a secret to a request, the proxy must decrypt HTTPS. So it terminates the client's TLS, applies the HTTP rules
  * and secrets, and opens a new TLS connection to the server.
  *
- * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
- *   rules (features/l7/engine.ts).
  * - A "site" is a group of intercepted server names with the same HTTP rules.
  * - An "origin" is a set of TLS settings towards servers: the trusted CAs, and possibly a client certificate.
- * - The "checker" is a process that reads request bodies for HAProxy (body-config.ts).
  *
  * A listener terminates TLS either for all its connections or for none, but one slot intercepts some names and passes
  * others through. So the slot's frontend only reads the client's hello. It looks up slot, server name and destination

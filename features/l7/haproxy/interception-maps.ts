@@ -3,9 +3,8 @@
  * lines. To intercept is to decrypt, so that HAProxy can check the requests or add a secret. interception-plan.ts fills
  * the maps, and the configuration of interception-config.ts reads them.
  *
- * A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
- * rules (features/l7/engine.ts). A "site" is a group of intercepted server names with the same HTTP rules. For example,
- * this line of `NAMES_MAP` leads slot 513's connections for api.example.com at 192.0.2.1 to a site:
+ * A "site" is a group of intercepted server names with the same HTTP rules. For example, this line of `NAMES_MAP` leads
+ * slot 513's connections for api.example.com at 192.0.2.1 to a site:
  *
  *     513/api.example.com/192.0.2.1 site2.map/fa12…/cabf…/list0
  *

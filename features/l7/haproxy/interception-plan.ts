@@ -5,8 +5,6 @@
  * certificates. Other files load the plan. It is computed from nothing each time; plan-cache.ts only remembers the
  * results of the slow functions.
  *
- * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
- *   rules (features/l7/engine.ts).
  * - A "site" is a group of intercepted names with the same HTTP rules and secrets.
  * - An "origin" is a set of TLS settings towards servers: the trusted CAs, and possibly a client certificate.
  *

@@ -5,7 +5,7 @@
  *     container ─► agent ─► frontend of the slot ─► backend loopback ─► agent ─► 127.0.0.1 of the host
  *
  * On both, the PROXY protocol has the container's address as the source and the loopback address as the destination. On
- * the first, it also has the number of the "slot", which selects the rules.
+ * the first, it also has the number of the slot, which selects the rules.
  */
 import { listenerSocket } from './answers-config.ts';
 

@@ -3,8 +3,7 @@
  * without a restart. Each line has a PCRE pattern and a result. HAProxy builds a text from each request, the "key",
  * with its target, method, host and headers (branch.ts), and acts on the result of the first line that matches the key.
  *
- * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
- *   rules (features/l7/engine.ts). These are its two "sides".
+ * - A slot has two "sides": the client's egress rules and the server's ingress rules.
  * - A "site" is a group of server names whose TLS the proxy decrypts, and which have the same two sides of HTTP rules.
  * - A "layer" has the rules of a side that come from one source, such as the container or its network. It is a list of
  *   "clauses": alternatives such as `GET /public/.*`. A request must match one clause of every layer.
@@ -133,7 +132,7 @@ export function linesOfSides(id: string, sides: Sides & Partial<InterceptedGroup
 
 /**
  * Returns the lines that find the requests for which a rule depends on the body, such as a GraphQL mutation. HAProxy
- * sends these bodies to the checker, a separate process (body-config.ts). The result says why the body is needed.
+ * sends these bodies to the checker (body-config.ts). The result says why the body is needed.
  */
 export function bodyLines(id: string, sides: Sides): string[] {
   const tag = String.raw`\A${WANTS_BODY}s${id}\n`;

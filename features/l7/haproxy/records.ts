@@ -5,16 +5,13 @@
  *
  * A line has these fields, separated by tabs:
  * - the kind, `http` or `tls`, and the time;
- * - the slot: the number of the listener, which stands for one combination of a client's and a server's rules. For a
- *   request inside intercepted TLS, `/SERVER-NAME` follows;
+ * - the slot. For a request inside intercepted TLS, `/SERVER-NAME` follows;
  * - the results of the request's "steps": HAProxy's lookups in the rules, one for each source of rules (maps.ts). A
  *   result such as `Aai2xx` has a letter for HAProxy, then the verdict (`a` allowed), the side (`i` ingress), and the
  *   rule's number, to which each `x` adds one: here rule 4;
  * - the cause of a failure that no rule has decided (causes.ts);
  * - the addresses and ports of client and server, and the elapsed time;
  * - the fields of its kind (`logFormat`).
- *
- * The "checker" is a process that lists the operations in a request's body, such as a GraphQL mutation, for HAProxy.
  */
 import type { Direction, HttpRequest } from '../../../policy/index.ts';
 import { parseBodyText } from '../checker/body-text.ts';

@@ -5,16 +5,10 @@
  *
  * The users' rules are not in the configuration, but in maps of patterns (maps.ts). The lines generated here build the
  * request's "key": a text with its target, method, host and headers (`keyRule`). They look the key up once for each
- * "layer": the rules from one source, such as the container or its network. Each lookup is a "step", and puts its
- * result into `txn.result`, whose first letter is an `ACTION`.
+ * layer. Each lookup is a "step", and puts its result into `txn.result`, whose first letter is an `ACTION`.
  *
  * - A "rule" in the comments below is a line of HAProxy's configuration, unless it is the client's or the server's.
- * - An "entry" or "item" is one element of the label `weir.egress` or `weir.egress-deny`, such as `api:80 GET /a`.
- * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
- *   rules (features/l7/engine.ts).
  * - A "site" is a group of intercepted server names with the same rules.
- * - The "checker" is a process that lists the operations in a request's body, such as a GraphQL mutation
- *   (body-config.ts).
  */
 import { ENTITIES, LABEL_METHODS, SPELLINGS } from '../../../policy/index.ts';
 import { PROBLEM } from '../checker/body-text.ts';
@@ -71,7 +65,7 @@ const BY_ENTRY = `weir: %[var(txn.denied)] matches this entry of --deny or weir.
 const ALLOWED = 'At this path they allow: %[var(txn.allowed)]';
 const ITEM = "'%[var(txn.item)]'";
 const ADVICE = [
-  `To allow it, add this item to the label weir.egress: %[var(txn.item)]`,
+  `To allow it, add this entry to the label weir.egress: %[var(txn.item)]`,
   `  or start with: weir run --allow ${ITEM}`,
   `  or, on the host: weir allow CONTAINER ${ITEM}`,
   'Under weir protect, add no label: run weir review on the host',
@@ -302,7 +296,7 @@ export function grpcDenials(condition: string): string[] {
   const encoded = (name: string): string => `%[var(txn.${name}),regsub(%,%25,g)]`;
   const request = `${FIRST_LINE}. ${REQUEST.replace('%[var(txn.denied)]', encoded('denied'))}`;
   return [
-    answer(`${request}. To allow it, add this item to the label weir.egress: ${encoded('item')}`, HAS_ITEM),
+    answer(`${request}. To allow it, add this entry to the label weir.egress: ${encoded('item')}`, HAS_ITEM),
     answer(request, HAS_REQUEST),
     answer(FIRST_LINE),
   ];

@@ -2,11 +2,10 @@
  * A shortcut in HAProxy for containers whose TLS connections are all intercepted (decrypted to check the requests or
  * add a secret), as is common in a sandbox.
  *
- * A "slot" is a numbered combination of a client's and a server's rules (features/l7/engine.ts). Its connections
- * normally arrive at a listener that only reads the server name. That listener refuses the connection, passes it
- * through unchanged, or forwards it to an internal listener that decrypts it. Forwarding costs time, so some slots also
- * have a "terminating" listener, which decrypts at once. It cannot pass a connection through, so `canTerminate` decides
- * whether a slot may use it.
+ * The connections of a slot normally arrive at a listener that only reads the server name. That listener refuses the
+ * connection, passes it through unchanged, or forwards it to an internal listener that decrypts it. Forwarding costs
+ * time, so some slots also have a "terminating" listener, which decrypts at once. It cannot pass a connection through,
+ * so `canTerminate` decides whether a slot may use it.
  *
  * The terminating listener has certificates only for the intercepted names. OpenSSL refuses a handshake for any other
  * name before HAProxy looks at the rules, so HAProxy's log does not say which rule is responsible. `withRefusal` works

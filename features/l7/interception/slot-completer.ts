@@ -8,8 +8,7 @@
  * waits for the proxy only if the answer brings something new.
  *
  * - An "engine" is a proxy that enforces rules on requests: HAProxy, Envoy or the Kafka proxy.
- * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
- *   rules (features/l7/engine.ts). These are its two "sides", and the rules of a side are its "filter".
+ * - A slot has two "sides", client and server, and the rules of a side are its "filter".
  * - A filter has a "layer" for each source of rules, and a request must match one alternative of every layer. So
  *   `layers: []` allows everything, and `layers: [[]]` nothing.
  * - A "site" is a group of intercepted names with the same rules. Its "origin" is its TLS settings towards the server.

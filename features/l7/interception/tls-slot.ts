@@ -3,9 +3,8 @@
  * or to add a secret. The policy has only patterns such as `*.example.com`. `tlsSlot` turns them into the concrete
  * names to intercept, each with its addresses, certificate, HTTP rules and secrets.
  *
- * - A "slot" is a numbered listener of the proxy, for one combination of a client's egress rules and a server's ingress
- *   rules (features/l7/engine.ts). These are its two "sides". To "complete" a slot is to add the intercepted names to
- *   it.
+ * - A slot has two "sides": the client's egress rules and the server's ingress rules. To "complete" a slot is to add
+ *   the intercepted names to it.
  * - A "site" is a group of intercepted names with the same rules, secret headers and "origin" (TLS settings towards the
  *   server).
  * - A "layer" has the rules of a side that come from one source, such as the container or its network. It is a list of

@@ -2,11 +2,10 @@
  * Decides whether the proxy intercepts (decrypts) a TLS connection to a given server name, and with which HTTP rules,
  * secrets and certificates. That decision is the name's "treatment".
  *
- * Two "sides" have a say: the client's egress rules and the server's ingress rules. A "slot" is such a pair, with the
- * proxy's listener for it (features/l7/engine.ts), and a "filter" is the rules of one side. Each side can refuse the
- * name, pass it through unchanged, or intercept it. One proxy does the work of both, so this file merges their
- * decisions. For example, if the client has a secret for the name and the server allows only `GET`, the proxy decrypts
- * once, adds the secret, and allows only `GET`.
+ * Two "sides" have a say: the client's egress rules and the server's ingress rules. Each such pair has a slot, and a
+ * "filter" is the rules of one side. Each side can refuse the name, pass it through unchanged, or intercept it. One
+ * proxy does the work of both, so this file merges their decisions. For example, if the client has a secret for the
+ * name and the server allows only `GET`, the proxy decrypts once, adds the secret, and allows only `GET`.
  *
  * An "origin" is the TLS settings for the proxy's own connection to the server: trusted CAs and a client certificate.
  */

@@ -120,7 +120,7 @@ export class Decoder {
   /** Counts list items against `maxItems`, and returns their number. Throws Malformed beyond that limit. */
   #countItems(items: number): number {
     this.#itemsLeft -= items;
-    if (this.#itemsLeft < 0) throw new Malformed('its lists have too many items');
+    if (this.#itemsLeft < 0) throw new Malformed('its lists have too many entries');
     return items;
   }
 }

@@ -75,8 +75,8 @@ test('a message is malformed if it ends early, or has lengths that a broker woul
     ['a:string', `818002 ${'00'.repeat(0x8000)}`, 'a string is too long'],
     ['a:bytes', '8080808008', 'a length is too large'],
     ['a:bytes', '808080808000', 'a length is too large'],
-    ['a:<b:i8>', '04 010203', 'its lists have too many items'],
-    ['a:[]', '02 02 0000 0000', 'its lists have too many items'],
+    ['a:<b:i8>', '04 010203', 'its lists have too many entries'],
+    ['a:[]', '02 02 0000 0000', 'its lists have too many entries'],
   ];
   for (const [text = '', hex = '', message] of cases)
     assert.throws(() => new Decoder(bytes(hex), 0, 2).read(layout(text, true)), new Malformed(message));

@@ -2,9 +2,8 @@
  * Lets the agent control weir's Kafka proxy, the separate process that enforces rules on Kafka topics (kafka-proxy.ts).
  * It implements `Engine`, the interface that the agent has to each of its L7 proxies (../engine.ts).
  *
- * `apply` gets the rules as "slots": listening ports of the proxy, each with the rules for its connections. It writes
- * them to a file, starts the process if necessary, and tells it over a Unix socket to read the file again. The same
- * socket brings back a record of each request (control.ts).
+ * `apply` gets the rules as slots. It writes them to a file, starts the process if necessary, and tells it over a Unix
+ * socket to read the file again. The same socket brings back a record of each request (control.ts).
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';

@@ -2,9 +2,8 @@
  * Accepts the connections of weir's Kafka proxy, the process that enforces rules on Kafka topics (kafka-proxy.ts). For
  * each client, it connects to the broker, and lets a `Connection` check and relay the requests.
  *
- * The rules come as "slots": each is a listening port, with the client's and the server's rules for the connections
- * that the eBPF datapath redirects to that port (../engine.ts). A redirected connection keeps its addresses, so the
- * local address of an accepted socket is that of the broker.
+ * The rules come as slots (../engine.ts). A redirected connection keeps its addresses, so the local address of an
+ * accepted socket is that of the broker.
  */
 import { closeSync } from 'node:fs';
 import { createServer, Socket } from 'node:net';

@@ -1,6 +1,5 @@
 /**
- * The main file of the "connector", the process that lets containers without proxy settings use a company's HTTP proxy
- * (the "upstream proxy").
+ * The main file of the connector, the process that lets containers without proxy settings use a company's HTTP proxy.
  *
  * The agent resolves each allowed DNS name to a "synthetic address": an unused address that stands for this name
  * (upstream-proxy.ts). The connector accepts the connections to all such addresses, on a listener in a separate network

@@ -1,11 +1,11 @@
 /**
- * The files, socket and messages by which the agent and the "connector" communicate. All are in the connector's working
+ * The files, socket and messages by which the agent and the connector communicate. All are in the connector's working
  * folder.
  *
- * On a host that reaches the internet only through a company's HTTP proxy (the "upstream proxy"), the agent resolves
- * each allowed DNS name to a "synthetic address": an unused address that stands for this name. The connector is the
- * process that accepts containers' connections to these addresses, and relays them through the upstream proxy
- * (connector.ts). The agent gives it settings and names in files, and fetches its failures from a socket.
+ * On a host that reaches the internet only through an upstream proxy, the agent resolves each allowed DNS name to a
+ * "synthetic address": an unused address that stands for this name. The connector is the process that accepts
+ * containers' connections to these addresses, and relays them through the upstream proxy (connector.ts). The agent
+ * gives it settings and names in files, and fetches its failures from a socket.
  */
 import type { SocketAddress } from '../engine.ts';
 

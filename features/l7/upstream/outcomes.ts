@@ -1,7 +1,7 @@
 /**
- * Remembers which connections of containers have failed at a company's HTTP proxy (the "upstream proxy"), so that users
- * can see why. It runs in the process that relays these connections (connector.ts), and keeps the failures until the
- * agent, which may not be running, fetches them.
+ * Remembers which connections of containers have failed at an upstream proxy, so that users can see why. It runs in the
+ * process that relays these connections (connector.ts), and keeps the failures until the agent, which may not be
+ * running, fetches them.
  *
  * Each failure is reported once, and appears in `weir observe`. The latest failure for each name and port also stays in
  * the list `lasting`, which `weir status` shows, for five minutes or until a connection succeeds.

@@ -1,7 +1,7 @@
 /**
- * Relays a container's plain HTTP requests (port 80) through a company's HTTP proxy, the "upstream proxy". Other ports
- * get a CONNECT tunnel, but proxies usually refuse CONNECT to port 80. So this file parses each request, and sends it
- * to the proxy with an absolute URL.
+ * Relays a container's plain HTTP requests (port 80) through an upstream proxy. Other ports get a CONNECT tunnel, but
+ * proxies usually refuse CONNECT to port 80. So this file parses each request, and sends it to the proxy with an
+ * absolute URL.
  *
  * The container does not know of the proxy. It connects to an address that stands for a DNS name, and connector.ts
  * passes the connection here, with that name as its `Target`. For example, `GET /a` to the address of example.com

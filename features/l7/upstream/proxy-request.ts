@@ -1,7 +1,6 @@
 /**
- * Sends a request to the "upstream proxy", the company's HTTP proxy through which weir relays containers' connections
- * to the internet, and adds the credentials. It also turns the proxy's errors and refusals into reasons for `weir
- * status` and `weir observe`. tunnel.ts uses it for CONNECT, and plain-http.ts for port 80.
+ * Sends a request to the upstream proxy, and adds the credentials. It also turns the proxy's errors and refusals into
+ * reasons for `weir status` and `weir observe`. tunnel.ts uses it for CONNECT, and plain-http.ts for port 80.
  */
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import { connect, isIPv6, type Socket } from 'node:net';

@@ -3,8 +3,7 @@
  * proxy. Containers then need no proxy settings.
  *
  * It joins two parts. `ProxiedNames` makes weir's DNS server answer an allowed name with an unused address that stands
- * for this name. `UpstreamProxy` allocates these addresses, and runs the "connector": the process that relays the
- * connections to them through the company's proxy.
+ * for this name. `UpstreamProxy` allocates these addresses, and runs the connector.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,7 +1,7 @@
 /**
- * Relays a container's TCP connection through a company's HTTP proxy (the "upstream proxy"), of which the container
- * knows nothing. It sends `CONNECT name:port` to the proxy, and then copies bytes in both directions. connector.ts does
- * this for all ports except 80, and plain-http.ts for upgrades such as WebSockets.
+ * Relays a container's TCP connection through an upstream proxy, of which the container knows nothing. It sends
+ * `CONNECT name:port` to the proxy, and then copies bytes in both directions. connector.ts does this for all ports
+ * except 80, and plain-http.ts for upgrades such as WebSockets.
  */
 import type { Socket } from 'node:net';
 import {

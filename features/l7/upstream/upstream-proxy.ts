@@ -1,12 +1,11 @@
 /**
- * Lets containers without proxy settings reach the internet on a host that must use a company's HTTP proxy, the
- * "upstream proxy".
+ * Lets containers without proxy settings reach the internet on a host that must use an upstream proxy.
  *
  * The agent answers the DNS query for an allowed name with a "synthetic address": an otherwise unused address that
- * stands for this name. Connections to such addresses go to a separate process, the "connector" (connector.ts), which
- * finds the name by the address, and requests that name from the upstream proxy. For example, a container resolves
- * example.com, and gets an address in 198.18.0.0/16, the default range. It connects to port 443 of that address, and
- * the connector sends `CONNECT example.com:443` to the upstream proxy.
+ * stands for this name. Connections to such addresses go to the connector (connector.ts), which finds the name by the
+ * address, and requests that name from the upstream proxy. For example, a container resolves example.com, and gets an
+ * address in 198.18.0.0/16, the default range. It connects to port 443 of that address, and the connector sends
+ * `CONNECT example.com:443` to the upstream proxy.
  *
  * This file is the agent's side. It allocates the synthetic addresses, runs the connector and the network device that
  * leads to it, and fetches the connector's failures for `weir status` and `weir observe`.

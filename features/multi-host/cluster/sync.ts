@@ -1,8 +1,8 @@
 /**
- * Starts the background tasks that keep this host in step with the other hosts of its cluster, through etcd (the
- * "shared store"). They publish this host's addresses, containers and networks, and apply the policy and what the other
- * hosts publish. This file also provides their part of `weir status`, including "comparisons", which are checks
- * with a repair step: for a missed change of the policy, and for a full etcd.
+ * Starts the background tasks that keep this host in step with the other hosts of its cluster, through etcd. They
+ * publish this host's addresses, containers and networks, and apply the policy and what the other hosts publish. This
+ * file also provides their part of `weir status`, including "comparisons", which are checks with a repair step: for a
+ * missed change of the policy, and for a full etcd.
  *
  * A task with `inputs` skips most runs while those values stay the same. A task with `isVital` makes the status a
  * failure, not a warning, if it keeps failing.

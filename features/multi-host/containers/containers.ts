@@ -1,9 +1,8 @@
 /**
  * Lets containers on a cluster-wide network reach each other across hosts. To forward a packet and apply policy to it,
- * a host must know the host and the identity (the number that stands for a container's labels) behind each remote
- * address. So each host publishes its containers in the "shared store", which is the cluster's etcd, and reads those of
- * the others. A host publishes only addresses and identities that it has "claimed", which means reserved for itself in
- * that store.
+ * a host must know the host and the identity behind each remote address. So each host publishes its containers in the
+ * shared store, and reads those of the others. A host publishes only addresses and identities that it has "claimed",
+ * which means reserved for itself in that store.
  *
  * `OwnContainers` builds one record for each local address, and `SharedRecords` publishes these. `RemoteContainers`
  * writes the records of other hosts to the datapath, the DNS names and the services. The local store has a copy of

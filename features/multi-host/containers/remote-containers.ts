@@ -1,8 +1,8 @@
 /**
  * Makes the containers of the cluster's other hosts usable from this host. To "connect" such a container means to write
- * it to the datapath (weir's BPF maps), to the DNS names, and to the load-balanced services that it declares. There may
- * be thousands, so a single change is applied on its own, and a change of all containers is applied in the background.
- * A key such as "b/10.77.0.2" has the name of the container's host and its address.
+ * it to the datapath, to the DNS names, and to the load-balanced services that it declares. There may be thousands, so
+ * a single change is applied on its own, and a change of all containers is applied in the background. A key such as
+ * "b/10.77.0.2" has the name of the container's host and its address.
  */
 import { Backlog, describeError } from '../../../base/core/index.ts';
 import { isPodName, NETWORK_LABEL } from '../../../base/identity/index.ts';
@@ -167,8 +167,7 @@ export class RemoteContainers {
   }
 
   /**
-   * Writes a container to the datapath. A network group is a set of networks whose containers reach each other without
-   * rules. Group 0 stands for a network that this host does not have.
+   * Writes a container to the datapath. Group 0 stands for a network that this host does not have.
    */
   #add(address: string, container: SharedContainer, known: ReadonlyMap<string, number>): void {
     const { name, identity, labels, host, network } = container;

@@ -1,7 +1,7 @@
 /**
  * Makes a service that `weir service create` defines on a cluster-wide network appear on all hosts, and likewise its
- * changes and its removal. The commands change only this host, so they also work while the "shared store", the
- * cluster's etcd, is not reachable.
+ * changes and its removal. The commands change only this host, so they also work while the shared store is not
+ * reachable.
  *
  * A background task then merges each service port with the cluster's. It compares both with the last definition that
  * they had in common, which shows whether this host or the cluster has changed it. If both have, the cluster's

@@ -2,12 +2,12 @@
  * Keeps the addresses to which containers have resolved DNS names, so that a rule such as `weir.egress=example.com`
  * allows connections to them.
  *
- * A rule has a name, but the datapath (weir's eBPF programs) sees only addresses, so each DNS answer adds its addresses
- * there. An "entry" is one address of one name, as one container has resolved it. The hard part is when to remove it:
- * many programs use an address long after its time to live, and the ipcache (the datapath's map of addresses) has
- * limited space. An entry expires ten minutes after its time to live. Even then it stays while a connection uses its
- * address, or while it is among the 1,000 latest expired entries of a running container. Entries are also written to a
- * file and survive a restart of weir, because containers do not repeat their queries.
+ * A rule has a name, but the datapath sees only addresses, so each DNS answer adds its addresses there. An "entry" is
+ * one address of one name, as one container has resolved it. The hard part is when to remove it: many programs use an
+ * address long after its time to live, and the ipcache (the datapath's map of addresses) has limited space. An entry
+ * expires ten minutes after its time to live. Even then it stays while a connection uses its address, or while it is
+ * among the 1,000 latest expired entries of a running container. Entries are also written to a file and survive a
+ * restart of weir, because containers do not repeat their queries.
  *
  * For example, a container resolves example.com with a time to live of 60 s. The entry expires after 11 minutes, but
  * normally stays until the container has ended. Only at a limit is it evicted earlier, once the 60 s are over

@@ -1,9 +1,9 @@
 /**
  * Builds DNS responses for the names that weir resolves itself, such as those of services and containers.
  *
- * Usually an eBPF program answers these queries (bpf/lib/dns/dns.h). Some reach the agent, weir's daemon, instead, such
- * as those over TCP. `answerQuery` gives them the same answer, with one address. `answerWithAll` returns many
- * addresses, as for a name that containers on several hosts share (its replicas).
+ * Usually an eBPF program answers these queries (bpf/lib/dns/dns.h). Some reach the agent instead, such as those over
+ * TCP. `answerQuery` gives them the same answer, with one address. `answerWithAll` returns many addresses, as for a
+ * name that containers on several hosts share (its replicas).
  *
  * A DNS header has the ID at offset 0, the flags at 2, and the numbers of questions, answers, authority records and
  * additional records at 4, 6, 8 and 10.

@@ -1,7 +1,7 @@
 /**
- * The DNS server that the agent (weir's daemon) runs for one container, over UDP and TCP. It stands in for Docker's DNS
- * server, or listens at the gateway for a container of another runtime. This lets weir enforce egress rules with DNS
- * names, and resolve names that Docker does not know.
+ * The DNS server that the agent runs for one container, over UDP and TCP. It stands in for Docker's DNS server, or
+ * listens at the gateway for a container of another runtime. This lets weir enforce egress rules with DNS names, and
+ * resolve names that Docker does not know.
  *
  * weir knows the names of services and of containers on other hosts, Docker knows its own containers, and only the
  * upstream servers know external names. So `#route` decides for each query who answers it. A name that the container's

@@ -2,19 +2,17 @@
  * Enforces egress rules with DNS names: decides which names a container may resolve with which DNS server, and which
  * answers allow connections to their addresses.
  *
- * The agent (weir's daemon) forwards these queries from the host, so the datapath (weir's eBPF programs) cannot apply
- * the container's policy to them. This file does that instead: the container's egress rules must allow the name and the
- * server, and a server in a container must accept the client. An answer allows its addresses only if the server is
- * "trusted", which means that it is one of the container's configured servers. Otherwise a container could pick a
- * server that answers with any address.
+ * The agent forwards these queries from the host, so the datapath cannot apply the container's policy to them. This
+ * file does that instead: the container's egress rules must allow the name and the server, and a server in a container
+ * must accept the client. An answer allows its addresses only if the server is "trusted", which means that it is one of
+ * the container's configured servers. Otherwise a container could pick a server that answers with any address.
  *
  * For example, a container has `weir.egress=example.com`. Its query for example.org is refused. The query for
  * example.com is forwarded, and the addresses in the answer are allowed before the container gets it. If that answer
  * has a CNAME record, the container may also resolve its target, whose addresses then count as those of example.com.
  *
- * An endpoint is a container's interface on one network, and its `owner` is that container. Its identity is the number
- * by which rules select it, and `noWorld` means that it is only on internal networks. In audit mode, denials are
- * reported but not enforced. A secret is a credential that weir inserts into the container's requests to certain names.
+ * `noWorld` means that the container is only on internal networks. In audit mode, denials are reported but not
+ * enforced.
  */
 import { monotonicClock, pairText } from '../../../base/core/index.ts';
 import { isMeshIdentity } from '../../../base/identity/index.ts';

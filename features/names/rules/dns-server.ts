@@ -1,10 +1,10 @@
 /**
  * Finds out who really receives a DNS query that a container has sent to an address.
  *
- * weir's daemon forwards such queries from the host, so it has to apply the container's rules to them itself
+ * The agent forwards such queries from the host, so it has to apply the container's rules to them itself
  * (dns-rules.ts). But the address may be a published port or a load-balanced service, and the rules are about the
- * containers behind it. This file returns each possible receiver as a `Peer`: its identity (the number by which rules
- * select it) and its labels. `datapath` has the current containers, ports and services.
+ * containers behind it. This file returns each possible receiver as a `Peer`: its identity and its labels. `datapath`
+ * has the current containers, ports and services.
  */
 import { cidrContains, ipFamily, parseCidr, TCP } from '../../../base/core/index.ts';
 import { type Datapath, isAuthenticated, type Owner } from '../../../network/datapath/index.ts';

@@ -6,7 +6,7 @@
  * that containers get. When the rules change, it treats these answers as if they arrived now, with the same checks of
  * name and server.
  *
- * `client` is a container's address. An identity is the number by which rules select containers.
+ * `client` is a container's address.
  */
 import { pairText, UDP } from '../../../base/core/index.ts';
 import { DOCKER_DNS } from '../../../network/datapath/index.ts';

@@ -1,12 +1,10 @@
 /**
  * Helps `weir observe` to show each DNS query of a container exactly once.
  *
- * Docker's DNS server forwards a query either through the container's interface, where weir's eBPF programs (the
- * datapath) copy the answer, or from the host's network namespace, where they see nothing. It does the latter since
- * Docker 28, and for servers on loopback addresses. This file finds the containers of the second kind. Only their
- * queries are reported from copies of the answers that Docker's own server gives (seen-queries.ts).
- *
- * An endpoint is a container's interface on one network, and its `owner` is that container.
+ * Docker's DNS server forwards a query either through the container's interface, where the datapath copies the answer,
+ * or from the host's network namespace, where it sees nothing. It does the latter since Docker 28, and for servers on
+ * loopback addresses. This file finds the containers of the second kind. Only their queries are reported from copies of
+ * the answers that Docker's own server gives (seen-queries.ts).
  */
 import type { Endpoint, Owner } from '../../../network/datapath/index.ts';
 import { isOnlyOnDefaultBridge } from '../default-bridge.ts';

@@ -2,10 +2,10 @@
  * Reports each answered DNS query of a container once, so that `weir observe` can show it as a flow (one event), and
  * can show names for the addresses of later connections.
  *
- * The answers have two sources. The datapath (weir's eBPF programs) writes "copies" of answers into a ring buffer, and
- * the agent (weir's daemon) passes in its "own": those that its DNS servers send. Both can see the same query: the
- * agent answers in place of Docker's DNS server, passes the query on to Docker, and Docker forwards it through the
- * container's interface. The list of recent queries detects that duplicate.
+ * The answers have two sources. The datapath writes "copies" of answers into a ring buffer, and the agent passes in its
+ * "own": those that its DNS servers send. Both can see the same query: the agent answers in place of Docker's DNS
+ * server, passes the query on to Docker, and Docker forwards it through the container's interface. The list of recent
+ * queries detects that duplicate.
  *
  * The datapath also copies the queries that it drops. This file keeps their names, so that the event of the drop can
  * show the name.

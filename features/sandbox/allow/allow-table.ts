@@ -4,8 +4,8 @@
  * an "allow". The table is in memory and in the agent's store, so that a restart of the agent does not take the allows
  * away. allows.ts puts them into force.
  *
- * Rules do not apply to containers but to "identities": numbers that all containers with the same labels share. So this
- * table also provides an additional label, which gives a container with allows an identity of its own.
+ * Rules do not apply to containers but to identities. So this table also provides an additional label, which gives a
+ * container with allows an identity of its own.
  */
 import type { Records } from '../../../network/endpoint/index.ts';
 import { ALLOW_LABEL } from '../../../policy/index.ts';

@@ -242,7 +242,7 @@ test('wrong items, too many, and those that could have no effect are refused', a
   const host = new Host(context);
   const add = (...rules: string[]): Promise<unknown> => host.allows.add('box', { rules });
   for (const [item, message] of [
-    ['a.example:99999', /^rule for weir.egress, item 1 /],
+    ['a.example:99999', /^rule for weir.egress, entry 1 /],
     ['@unknown', /unknown/],
     ['GET', /read as the name of a container/],
     ['localhost:80', /cannot get a port of localhost/],

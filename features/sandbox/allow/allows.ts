@@ -4,8 +4,7 @@
  * when the container ends. Each added entry is called an "allow".
  *
  * Two things make this hard:
- * - Rules apply to an "identity", a number that all containers with the same labels share. The container needs one of
- *   its own, or its replicas would get the allow too.
+ * - Rules apply to identities. The container needs one of its own, or its replicas would get the allow too.
  * - Its open connections should survive. The L7 rules (those on requests) for a connection form a numbered "set", and
  *   the datapath resets the connection if that number changes.
  *
@@ -315,6 +314,6 @@ function tooMany({ containerName }: RunningContainer): UserError {
  */
 function notFound({ containerName }: RunningContainer, item: string): UserError {
   return new UserError('ALLOW_NOT_FOUND', `${containerName} has no allow ${JSON.stringify(item)}`, {
-    hint: `write it as "weir allow --list ${containerName}" shows it; the items of a label cannot be removed`,
+    hint: `write it as "weir allow --list ${containerName}" shows it; the entries of a label cannot be removed`,
   });
 }

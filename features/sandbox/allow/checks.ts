@@ -52,8 +52,7 @@ export function itemsIn(texts: readonly string[]): string[] {
 }
 
 /**
- * Returns the entries, with each preset (a named list of entries, such as `@pypi`) replaced by the entries that it
- * allows.
+ * Returns the entries, with each preset replaced by the entries that it allows.
  */
 export function expanded({ presets }: Pick<Sources, 'presets'>, items: readonly string[]): string[] {
   return items.flatMap((item) =>

@@ -1,7 +1,7 @@
 /**
- * Builds the arguments of `docker run` for `weir run`, which starts a "sandbox": a container that reaches only what the
- * user has allowed. They consist of the user's own arguments and the agent's "plan": the network, labels, mounts and
- * variables that impose the restrictions. `weir run --print` shows the same arguments.
+ * Builds the arguments of `docker run` for `weir run`, which starts a sandbox. They consist of the user's own arguments
+ * and the agent's "plan": the network, labels, mounts and variables that impose the restrictions. `weir run --print`
+ * shows the same arguments.
  */
 import type { api } from '../../../base/core/index.ts';
 import type { DockerArguments } from './docker-arguments.ts';

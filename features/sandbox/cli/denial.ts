@@ -2,10 +2,9 @@
  * Tells the user what a container was denied, and how to allow it. The reports of `weir run` and `weir report` show
  * this, and `weir allow --ask` offers it.
  *
- * The input is a "flow": the agent's record of one connection, DNS lookup or request, with its verdict. The result is a
- * `Denial`: what the container has tried, and which entry of its Docker label `weir.egress` would allow it, such as
- * `pypi.org:443`, or why none would. The container chooses most of the texts, such as names and paths, so they are
- * clipped here, and denial-text.ts escapes them.
+ * The input is a flow. The result is a `Denial`: what the container has tried, and which entry of its Docker label
+ * `weir.egress` would allow it, such as `pypi.org:443`, or why none would. The container chooses most of the texts,
+ * such as names and paths, so they are clipped here, and denial-text.ts escapes them.
  */
 // past the index: loading the index would delay `weir run`
 import { inCluster } from '../../../base/command/in-cluster.ts';

@@ -1,8 +1,7 @@
 /**
  * Streams the flows that one container of this host sends, or all containers, from the agent to `weir run` and
- * `weir allow --ask`. A flow is the record of a connection, lookup or request, with its verdict. The stream reconnects
- * after a restart of the agent. Whenever flows may be missing, it reports a "gap", so that a report can say that it is
- * incomplete.
+ * `weir allow --ask`. The stream reconnects after a restart of the agent. Whenever flows may be missing, it reports a
+ * "gap", so that a report can say that it is incomplete.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../../base/command/index.ts';

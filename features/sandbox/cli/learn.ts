@@ -1,14 +1,14 @@
 /**
  * Writes the rules file of `weir run --learn FILE`. The user runs a job once with all public servers allowed, and gets
- * the egress entries that would have sufficed, to pass to `--rules` from then on. `Learner.add` takes each "flow" of
- * the container, the record of a connection or request, and `Learner.text` returns the file.
+ * the egress entries that would have sufficed, to pass to `--rules` from then on. `Learner.add` takes each flow of the
+ * container, and `Learner.text` returns the file.
  *
  * Exact entries would break the next run, because download paths change with every version, but wide entries would
  * allow too much. So:
  * - Reading (GET and HEAD) is allowed for a whole server: any number of downloads from pypi.org become `pypi.org:443
  *   GET|HEAD`.
- * - Writing is allowed only for the paths and "operations" that were used: an upload becomes `api.example.com:443 POST
- *   /upload`. An operation is what the body of a request does, such as a git push to a branch or a GraphQL mutation.
+ * - Writing is allowed only for the paths and operations that were used: an upload becomes
+ *   `api.example.com:443 POST /upload`.
  * - A server to whose requests weir's proxy adds a secret, such as an API key, gets exact paths for all methods.
  * - In these paths, what changes with each run is a wildcard, such as a commit (policy/advice/path-pattern.ts).
  * - An entry that would allow every push or mutation is written only as a comment. One that can approve, merge or close

@@ -1,7 +1,6 @@
 /**
  * Follows the DNS lookups of a container, so that the report of `weir run` and the questions of `weir allow --ask` show
- * the names that its program has really asked for. It reads them from "flows", the agent's records of lookups and
- * connections, and solves two problems:
+ * the names that its program has really asked for. It reads them from flows, and solves two problems:
  * - A resolver with the search domain `corp.example` tries both `pypi.org` and `pypi.org.corp.example`. If both are
  *   denied, `isVariant` recognizes the second as a repetition, so that the user sees one denial.
  * - Many names can share an address. `withOwnNames` removes from a connection the names that only other containers have

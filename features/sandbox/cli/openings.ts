@@ -1,8 +1,8 @@
 /**
- * Checks the arguments that `weir run` passes on to `docker run`. `weir run` starts a "sandbox", a container that
- * reaches only what the user has allowed, and some Docker options would undo that. Such an option is called an
- * "opening". Those that replace the sandbox's network or Docker labels, such as `--network host`, are refused. Those
- * that give access to the host, such as `--privileged` or a mount of Docker's socket, cause a warning.
+ * Checks the arguments that `weir run` passes on to `docker run`. `weir run` starts a sandbox, and some Docker options
+ * would undo that. Such an option is called an "opening". Those that replace the sandbox's network or Docker labels,
+ * such as `--network host`, are refused. Those that give access to the host, such as `--privileged` or a mount of
+ * Docker's socket, cause a warning.
  */
 import { readFileSync, statSync } from 'node:fs';
 import { usage } from '../../../base/command/index.ts';

@@ -2,10 +2,9 @@
  * Collects the report that `weir run` prints when its container has ended: what the container has reached, and what was
  * denied, so that the user can correct the rules.
  *
- * `watchSandbox` follows the container's "flows", the agent's records of its connections, lookups and requests, and a
- * `Tally` (tally.ts) counts them. `finalReport`, which `weir report` uses too, adds the connections that no server has
- * answered, and the presets that would allow each denial. A preset is a named list of egress entries, such as `@pypi`.
- * A "gap" is a reason why flows may be missing. report-text.ts formats the result.
+ * `watchSandbox` follows the container's flows, and a `Tally` (tally.ts) counts them. `finalReport`, which
+ * `weir report` uses too, adds the connections that no server has answered, and the presets that would allow each
+ * denial. A "gap" is a reason why flows may be missing. report-text.ts formats the result.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';

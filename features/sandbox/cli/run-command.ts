@@ -1,7 +1,6 @@
 /**
- * Defines the command `weir run` and its options. The command starts a "sandbox": a container that reaches only what
- * the options allow, as in `weir run --allow @pypi -- -it python:3 bash`. run.ts does the work, and is loaded only when
- * the command runs.
+ * Defines the command `weir run` and its options. The command starts a sandbox, as in `weir run --allow @pypi -- -it
+ * python:3 bash`. run.ts does the work, and is loaded only when the command runs.
  */
 import { type Command, Option } from 'commander';
 import { collect, type Context, usage } from '../../../base/command/index.ts';

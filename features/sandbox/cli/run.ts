@@ -1,8 +1,7 @@
 /**
- * Implements `weir run`, as in `weir run --allow @pypi -- -it python:3 bash`. The command starts a "sandbox": a
- * container that reaches only what the options allow.
+ * Implements `weir run`, as in `weir run --allow @pypi -- -it python:3 bash`, which starts a sandbox.
  *
- * It first asks the agent for the "plan": the Docker labels, mounts and variables that impose these restrictions
+ * It first asks the agent for the "plan": the Docker labels, mounts and variables that restrict the container
  * (../plan.ts). It then runs `docker run` with the user's arguments after `--` unchanged, and those of the plan added.
  * When the container has ended, it reports what was reached and what was denied.
  */

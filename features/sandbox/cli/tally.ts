@@ -1,7 +1,7 @@
 /**
  * Builds the lists in the report of `weir run` and `weir report`: what one container has reached, what was denied, and
- * what has failed. It counts "flows", the agent's records of connections, DNS lookups and requests. The lists have
- * limits, because the container is not trusted and could cause any number of flows.
+ * what has failed. It counts flows. The lists have limits, because the container is not trusted and could cause any
+ * number of flows.
  *
  * One connection can have several flows. The eBPF datapath reports it first, and weir's L7 proxy reports its requests
  * or its denial later. For example, a connection to port 443 may be allowed, and its TLS server name then denied; that

@@ -3,8 +3,8 @@
  *
  * To apply rules to HTTPS requests or to add API keys to them, weir's proxy terminates a container's TLS connection. It
  * needs a certificate for each such server name, and containers must trust the issuer: this CA's root certificate. The
- * root and its key stay in the state folder. Containers mount a folder of public files, in which the "bundle" has the
- * CA certificates that the host trusts (its "roots") and this root. These files are rewritten in place, because a bind
+ * root and its key stay in the state folder. Containers mount a folder of public files, in which the bundle has the CA
+ * certificates that the host trusts (its "roots") and this root. These files are rewritten in place, because a bind
  * mount of a file keeps its inode.
  *
  * Running programs have already read the bundle, so `weir ca rotate` must not break them. For example, when root B

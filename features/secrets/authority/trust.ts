@@ -1,7 +1,7 @@
 /**
  * Makes the programs in a container trust weir's certificate authority (CA), without which they would refuse the TLS
  * connections that weir's proxy intercepts. This file builds the contents of a folder that the container mounts, and
- * the environment variables that point programs such as curl, Java and apt there. The main file is the "bundle", which
+ * the environment variables that point programs such as curl, Java and apt there. The main file is the bundle, which
  * has all trusted CA certificates. No file of the image is hidden, so that its package manager can still write them.
  */
 import { der, id, TAG } from './der.ts';

@@ -1,7 +1,7 @@
 /**
  * Defines `weir ca print` and `weir ca rotate`, which show and replace this host's certificate authority (CA). weir's
  * proxy uses that CA to intercept containers' TLS connections, so their programs must trust its certificate. They find
- * it in the "bundle", a mounted file of trusted CAs. Both commands only call the agent's API.
+ * it in the bundle, which they mount. Both commands only call the agent's API.
  */
 import type { Command } from 'commander';
 import { type Context, type OutputOptions, show, withOutput } from '../../../base/command/index.ts';

@@ -1,6 +1,5 @@
 /**
- * `weir secret`: sets, lists and deletes this host's secrets. A secret is an API key that the proxy adds to a
- * container's requests, so that the container never has it, or a certificate for rules on TLS.
+ * `weir secret`: sets, lists and deletes this host's secrets.
  *
  * The value comes from standard input, a file or a prompt, because other users can see a command line. A user may still
  * put it into an argument by mistake, so the errors here avoid quoting arguments and paths.

@@ -1,8 +1,7 @@
 /**
  * Adds the verdicts of block lists and of the host firewall to a result of `weir policy trace`. The host applies both
  * to a packet from outside before any container's policy, so they are called the host's "edge". Each check yields a
- * `Step`, which steps.ts merges into the result. A "frontend" is a published address and port, with the containers
- * behind it.
+ * `Step`, which steps.ts merges into the result.
  *
  * For example, the policy of `web` allows 203.0.113.7 on port 80, which is published as 8080. If that address is on a
  * block list, or the host firewall closes 8080 to it, the verdict is still "denied".

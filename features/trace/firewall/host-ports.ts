@@ -1,7 +1,7 @@
 /**
  * Helpers with which `weir policy trace` finds out whether a connection goes to a published port of this host, because
- * the policy of the containers behind that port then applies. A "frontend" is a published address and port, with those
- * containers. A "party" is the trace's source or destination, as the user gave it.
+ * the policy of the containers behind that port then applies. A "party" is the trace's source or destination, as the
+ * user gave it.
  */
 import { type api, type Cidr, type Family, ipFamily, parseCidr } from '../../../base/core/index.ts';
 import type { Frontend } from '../../../network/datapath/index.ts';

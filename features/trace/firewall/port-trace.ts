@@ -1,9 +1,6 @@
 /**
  * Runs `weir policy trace` for a connection to a port of this host. If the port is published, the verdict combines the
  * block lists and the host firewall on that port with the policy of the containers behind it.
- *
- * A "frontend" is a published address and port, and its "targets" are the containers behind it. A floating address is
- * one that moves between hosts.
  */
 import { type api, ipFamily } from '../../../base/core/index.ts';
 import { strictness } from '../cluster/merge.ts';

@@ -1,8 +1,7 @@
 /**
  * The agent's entry point for `weir policy trace`, which shows whether a connection would be allowed without sending a
  * packet. It resolves names, and chooses the hosts that evaluate the connection. A "party" is the source or destination
- * as the user gave it, and an "end" is a container that it matches. A floating address is one that moves between hosts;
- * those that have it now "hold" it.
+ * as the user gave it, and an "end" is a container that it matches.
  *
  * A connection between containers goes to cluster/. A connection to the address of a host is traced by that host, because
  * only it has its firewall, its block lists, and the containers behind its published ports.

@@ -1,7 +1,6 @@
 /**
  * When `weir policy trace` finds a connection denied, this file tells the user how to allow it. Containers can have
- * their rules in the Docker labels `weir.ingress` and `weir.egress`, as a list of "entries" such as `web:80`. The
- * advice is the entry to add.
+ * their rules in the Docker labels `weir.ingress` and `weir.egress`. The advice is the entry to add.
  *
  * The entry is the one that the map of `weir ui` advises for a denied flow. An entry does not help against every denial: a
  * deny rule, a network's option or an internal network overrides it. So the connection is traced again with the entry in

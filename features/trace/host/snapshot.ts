@@ -1,7 +1,7 @@
 /**
- * Rules apply to identities, the numbers that stand for sets of labels, while users and open connections refer to
- * addresses and container names. `weir policy trace` and `weir policy import --dry-run` translate between the two with
- * this snapshot of the host's current containers. A `Peer` is an identity with its labels, as the policy code takes it.
+ * Rules apply to identities, while users and open connections refer to addresses and container names.
+ * `weir policy trace` and `weir policy import --dry-run` translate between the two with this snapshot of the host's
+ * current containers. A `Peer` is an identity with its labels, as the policy code takes it.
  */
 import { type api, TCP, UDP } from '../../../base/core/index.ts';
 import { labelledCluster, isMeshIdentity, RESERVED } from '../../../base/identity/index.ts';

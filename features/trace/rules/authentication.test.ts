@@ -165,7 +165,7 @@ test('refuses authentication without a valid mode, without a peer, and in a deny
     [`${API}, authentication: {}`, /authentication: has no mode; write \{mode: required\}/],
     [`${API}, authentication: required`, /has no mode/],
     [`${API}, authentication: {mode: optional}`, /"optional" is not a mode of authentication/],
-    [`${REQUIRED}`, /is in an item without peers and ports/],
+    [`${REQUIRED}`, /is in an entry without peers and ports/],
   ] as const)
     assert.throws(() => policyOf([item]), message);
   assert.throws(() => policyOf([`${API}, ${REQUIRED}`], 'ingressDeny'), /has authentication in a deny rule/);

@@ -77,7 +77,7 @@ test('a wrong item for a cluster is refused with its right form', () => {
     'api.us.weir:80': /write api@us/,
     '*@us': /weir:cluster=NAME/,
     'role=db+weir:cluster=us': /weir:cluster=NAME\+key=value/,
-    'weir:cluster=us+api@*': /an item for each cluster/,
+    'weir:cluster=us+api@*': /an entry for each cluster/,
     'weir:cluster=+api': /weir mesh status/,
   };
   for (const [egress, hint] of Object.entries(hints))

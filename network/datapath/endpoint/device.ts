@@ -1,8 +1,8 @@
 /**
- * Creates, repairs and deletes the veth pairs that connect containers to the host. There is no bridge: each endpoint, a
- * container's attachment to one network, has a pair and a route of its own. One end is the container's interface. The
- * other end, `weirN` for endpoint N, stays on the host. It gets the BPF programs that enforce policy, and the route and
- * the neighbour entry by which the host reaches the container. table.ts decides when each step happens.
+ * Creates, repairs and deletes the veth pairs that connect containers to the host. There is no bridge: each endpoint
+ * has a pair and a route of its own. One end is the container's interface. The other end, `weirN` for endpoint N, stays
+ * on the host. It gets the BPF programs that enforce policy, and the route and the neighbour entry by which the host
+ * reaches the container. table.ts decides when each step happens.
  */
 import { closeSync, openSync } from 'node:fs';
 import { addressBits, ipFamily, IPV6_MTU } from '../../../base/core/index.ts';

@@ -1,7 +1,5 @@
 /**
- * What the datapath knows about an endpoint, which is a container's interface on one network. table.ts manages them.
- *
- * A network group is a set of networks whose containers reach each other without rules.
+ * What the datapath knows about an endpoint. table.ts manages them.
  */
 import type { BridgePort } from './bridge-ports.ts';
 

@@ -1,7 +1,7 @@
 /**
  * Some properties of a container change how the BPF programs treat its packets. This file turns them into the flag bits
- * that table.ts writes to the map entry of each endpoint, the container's interface on one network. "The world" means
- * all addresses outside weir's networks and hosts.
+ * that table.ts writes to the map entry of each endpoint. "The world" means all addresses outside weir's networks and
+ * hosts.
  */
 import { EndpointFlag } from '../../../bpf/index.ts';
 import type { Owner } from './endpoint.ts';

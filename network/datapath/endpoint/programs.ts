@@ -5,8 +5,8 @@
  * - Pinned tcx links cannot be removed by accident and cost less per packet. But creating one blocks all other network
  *   changes of the host for about 12 ms.
  *
- * So the filters are replaced by links later, when no container's interface (endpoint) was created for two seconds.
- * While a device has both, the links take precedence.
+ * So the filters are replaced by links later, when no endpoint was created for two seconds. While a device has both,
+ * the links take precedence.
  */
 import { describeError } from '../../../base/core/index.ts';
 import type { Log } from '../../../base/core/index.ts';

@@ -6,8 +6,7 @@
  * - `useLocalMtu` and `limitMtu` change the size of packets.
  * - `setReplyRoutes` adds a routing table for each weir network. If a container's default route leads to a Docker
  *   bridge, its replies to clients of a weir network would otherwise leave by that bridge.
- * - `setMeshRoutes` adds routes to the address ranges of other weir clusters. A mesh is several connected clusters, and
- *   a mesh network is a network that they share.
+ * - `setMeshRoutes` adds routes to the address ranges of other weir clusters.
  *
  * `sandbox` is Docker's word for a container's network namespace. It has nothing to do with `weir run`.
  */

@@ -1,7 +1,6 @@
 /**
- * A floating address is a service's address that moves to another host when the host that has it fails. This file keeps
- * the clients' connections open when that happens. It runs on the host of the backend, the container that serves a
- * connection. bpf/lib/service/move.h has the BPF side.
+ * This file keeps the clients' connections open when a floating address moves to another host. It runs on the host of
+ * the backend, the container that serves a connection. bpf/lib/service/move.h has the BPF side.
  *
  * For example, host A holds the address, and forwards a client's packets to a backend on this host. A is then called
  * the relay, and the replies go back through it. If A fails, the replies would be lost. So this host changes these

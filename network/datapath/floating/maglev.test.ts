@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import test from 'node:test';
 import type { Target } from '../service/frontend.ts';
-import { MAGLEV_SLOTS, maglevTable } from './maglev.ts';
+import { MAGLEV_SIZE, maglevTable } from './maglev.ts';
 
 function targetsOf(...weights: number[]): Target[] {
   return weights.map((weight, at) => ({ address: `10.210.0.${at + 2}`, port: 80, weight }));
@@ -18,21 +18,26 @@ test('the table is the one that hosts of other versions compute', () => {
   assert.equal(createHash('sha256').update(text.join()).digest('hex').slice(0, 16), '1c10375fa81be958');
 });
 
-test('each backend has the share of the slots that its weight says', () => {
+test('each backend has the share of the positions that its weight says', () => {
   const targets = targetsOf(1, 10, 39, 50, 100);
   const table = maglevTable(targets);
-  assert.equal(table.length, MAGLEV_SLOTS);
+  assert.equal(table.length, MAGLEV_SIZE);
   for (const target of targets) {
-    const slots = table.filter((each) => each === target).length;
-    assert.ok(Math.abs(slots - (MAGLEV_SLOTS * target.weight) / 200) < 2, `${target.weight}: ${slots}`);
+    const positions = table.filter((each) => each === target).length;
+    assert.ok(
+      Math.abs(positions - (MAGLEV_SIZE * target.weight) / 200) < 2,
+      `${target.weight}: ${positions}`,
+    );
   }
 });
 
-test('when one of ten backends leaves, the others keep nearly all their slots', () => {
+test('when one of ten backends leaves, the others keep nearly all their positions', () => {
   const [gone, ...others] = targetsOf(...Array<number>(10).fill(1));
   const after = maglevTable(others);
-  const moved = maglevTable([gone!, ...others]).filter((each, slot) => each !== gone && each !== after[slot]);
-  assert.ok(moved.length < MAGLEV_SLOTS * 0.05, `${moved.length}`);
+  const moved = maglevTable([gone!, ...others]).filter(
+    (each, position) => each !== gone && each !== after[position],
+  );
+  assert.ok(moved.length < MAGLEV_SIZE * 0.05, `${moved.length}`);
 });
 
 test('the table of no backends is empty', () => {

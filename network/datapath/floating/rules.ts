@@ -1,12 +1,10 @@
 /**
- * Builds the nftables sets and chains for floating addresses, the addresses of services that move between hosts. While
- * this host has such an address, the rules send the clients of its ports to backends with DNAT, let ICMP through, and
- * drop everything else. netfilter does this even with `host-routing: direct`. Pure functions; ../stack/tables.ts adds
- * the result to weir's tables.
+ * Builds the nftables sets and chains for floating addresses. While this host has such an address, the rules send the
+ * clients of its ports to backends with DNAT, let ICMP through, and drop everything else. netfilter does this even with
+ * `host-routing: direct`. Pure functions; ../stack/tables.ts adds the result to weir's tables.
  *
- * A frontend is one port on a floating address, and its targets are the backends, the containers that serve it. A hash
- * of the client selects a "slot" in a table of backends that is the same on all hosts (maglev.ts), so a connection
- * keeps its backend when the address moves. The labels are conntrack labels (../stack/marks.ts).
+ * A hash of the client selects a position in a table of backends that is the same on all hosts (maglev.ts), so a
+ * connection keeps its backend when the address moves. The labels are conntrack labels (../stack/marks.ts).
  */
 import { type Family, ICMP, ICMP6 } from '../../../base/core/index.ts';
 import { nft, type NftChain, type NftSet, type TableContent } from '../../../base/kernel/index.ts';
@@ -25,7 +23,7 @@ import {
 import { askInputForFloating } from '../stack/host-consent.ts';
 import { EXPOSED, PUBLISHED, AWAITS_CONSENT } from '../stack/marks.ts';
 import { onDevices, type PortOptions } from '../stack/port-rules.ts';
-import { MAGLEV_SLOTS, maglevTable } from './maglev.ts';
+import { MAGLEV_SIZE, maglevTable } from './maglev.ts';
 
 const ICMP_PROTOCOL = { 4: ICMP, 6: ICMP6 } as const;
 /**
@@ -38,14 +36,14 @@ const BEFORE_DOCKER = -105;
  * Caches the Maglev table of each list of backends, because the nftables tables are written after each change of any
  * port.
  */
-const knownSlots = new WeakMap<readonly Target[], Map<string, string>>();
+const knownElements = new WeakMap<readonly Target[], Map<string, string>>();
 
 function maglevMap(family: Family, frontend: Frontend): NftSet {
   const { targets } = frontend;
   const elements =
-    knownSlots.get(targets) ??
-    new Map(maglevTable(targets).map((target, slot) => [`${slot}`, backendValue(target)]));
-  knownSlots.set(targets, elements);
+    knownElements.get(targets) ??
+    new Map(maglevTable(targets).map((target, position) => [`${position}`, backendValue(target)]));
+  knownElements.set(targets, elements);
   return { ...backendMap(`slots-${frontendName(frontend)}`, family), elements };
 }
 
@@ -59,7 +57,7 @@ function portChain({ family, asking = [] }: PortOptions, frontend: Frontend): Nf
     return { name, rules: [[frontend.isDropped ? nft.drop : nft.reject(family)]] };
   const choice = [
     nft.protocol(frontend.protocol),
-    ...chooseFromMap(family, maglevMap(family, frontend), MAGLEV_SLOTS, clientFields(frontend)),
+    ...chooseFromMap(family, maglevMap(family, frontend), MAGLEV_SIZE, clientFields(frontend)),
   ];
   const labels = [PUBLISHED, ...(frontend.isKubernetes ? [EXPOSED] : [])].map((label) => [
     nft.addLabel(label),
@@ -82,9 +80,9 @@ export function floatingRules(addresses: readonly string[], options: PortOptions
     const chain = portChain(options, frontend);
     return [...sourceChain(frontend, chain.name), chain];
   });
-  const slots = frontends.filter(({ targets }) => targets.length > 0).map((each) => maglevMap(family, each));
+  const tables = frontends.filter(({ targets }) => targets.length > 0).map((each) => maglevMap(family, each));
   return {
-    sets: [set, ...slots, ...frontends.flatMap(clientSets)],
+    sets: [set, ...tables, ...frontends.flatMap(clientSets)],
     chains: [
       {
         name: 'floating-prerouting',

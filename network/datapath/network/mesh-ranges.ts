@@ -1,7 +1,6 @@
 /**
- * A mesh is several weir clusters that are connected, so that their containers reach each other. Each cluster has
- * address ranges for the networks that it shares. A packet for such a range must go to a known container or be dropped,
- * and must never leave by the default route as if it were for the internet.
+ * Each cluster of a mesh has address ranges for the networks that it shares. A packet for such a range must go to a
+ * known container or be dropped, and must never leave by the default route as if it were for the internet.
  *
  * These helpers list the ranges for the host's routes, and for the ipcache, the BPF map that classifies addresses.
  */

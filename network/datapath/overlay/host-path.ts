@@ -5,8 +5,7 @@
  * result to the BPF maps.
  *
  * The inputs are what the other host has published about itself (`HostFacts`), and this host's own routes and
- * neighbours (`View`). An uplink is an interface that leads to other machines, and a mesh is several connected weir
- * clusters.
+ * neighbours (`View`).
  */
 import { ipFamily, IPV6_MTU } from '../../../base/core/index.ts';
 import type { Link, Neighbour, Route } from '../../../base/kernel/index.ts';

@@ -4,9 +4,8 @@
  * (host-path.ts): a VXLAN tunnel, native routing without a tunnel, or WireGuard. It writes the paths to the BPF maps,
  * and chooses again when hosts, keys or this host's routes change. It also computes the MTU that containers get.
  *
- * "Node" in the names of maps means host. The ipcache is the map that says whom an address belongs to, and gets the
- * hosts' addresses. An uplink is an interface that leads to other machines. A network is "spanned" if it exists on all
- * hosts of the cluster, and "mesh" if other clusters share it too.
+ * The ipcache is the map that says whom an address belongs to, and gets the hosts' addresses. A network is "spanned" if
+ * it exists on all hosts of the cluster, and "mesh" if other clusters share it too.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {

@@ -1,7 +1,6 @@
 /**
- * A mesh is several weir clusters that are connected, so that their containers reach each other. This file tells the
- * BPF programs how to reach the hosts of the other clusters. Packets to them always use the WireGuard device
- * `weir-wgmesh`.
+ * Tells the BPF programs how to reach the hosts of the other clusters in a mesh. Packets to them always use the
+ * WireGuard device `weir-wgmesh`.
  *
  * The paths go into the maps `node` and `wireguard`, like those to this cluster's hosts (hosts.ts). These maps are
  * indexed by a host's address. A host of another cluster gets a synthetic IPv6 address for that, which ends in the

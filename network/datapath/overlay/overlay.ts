@@ -4,7 +4,6 @@
  * the datapath, which needs them to apply policy and to choose the tunnel's destination. hosts.ts has the paths to the
  * hosts themselves.
  *
- * An identity is the number that stands for a set of labels in policy, and several containers can have the same one.
  * The ipcache is the BPF map from an address to its identity and host.
  */
 import { Listeners } from '../../../base/core/index.ts';

@@ -1,7 +1,7 @@
 /**
  * Writes the BPF map for the label `weir.sources` (bpf/lib/router/claims.h). weir drops a container's packets if their
  * source address is not its own, and that label allows further addresses or prefixes, as a router or keepalived needs.
- * Each is a "claim" of an endpoint: the container's interface on one network.
+ * Each is a "claim" of an endpoint.
  *
  * A claim within the network's subnet is "virtual", and several containers may have the same one. The map then has one
  * more entry, without a device. It names the "holder": the interface that gets the packets to that address. The eBPF

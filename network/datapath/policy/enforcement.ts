@@ -2,17 +2,16 @@
  * Keeps the policy in the kernel up to date while rules, containers and the addresses of DNS names change, without a
  * moment in which a packet gets a wrong verdict.
  *
- * The kernel knows no labels or names, only "identities": numbers that each stand for the containers with the same
- * labels, for an address range, or for addresses of DNS names. A verdict depends on two BPF maps. The ipcache gives an
- * address its identity. The policy map has the entries of each "subject" (an identity with containers on this host) for
- * its "peers" (the identities at the other end). The two maps cannot be changed in one step, and packets keep flowing
+ * The kernel knows no labels or names, only identities: one for each set of labels, for an address range, or for
+ * addresses of DNS names. A verdict depends on two BPF maps. The ipcache gives an address its identity. The policy map
+ * has the entries of each subject for its peers. The two maps cannot be changed in one step, and packets keep flowing
  * meanwhile. If an address got an identity that has no entries yet, its packets could get a verdict that neither the
  * old nor the new policy gives them.
  *
  * So an identity is written to the policy map before the ipcache, and removed in the opposite order. A change of rules
- * writes a new "generation", a complete version of the policy map's entries (map.ts). A new container or DNS answer
- * usually only adds entries to the current one. After a restart of weir ("restoring"), changes are collected in memory,
- * and the previous process's policy stays in force until `commit`.
+ * writes a new generation of the policy map's entries (map.ts). A new container or DNS answer usually only adds entries
+ * to the current one. After a restart of weir ("restoring"), changes are collected in memory, and the previous
+ * process's policy stays in force until `commit`.
  *
  * For example, an import replaces a rule that allows 192.0.2.0/24 by one that allows 198.51.100.0/24:
  * 1. 198.51.100.0/24 gets an identity, and the old policy gets its entries for that identity, so no verdict changes.
@@ -21,7 +20,7 @@
  * 4. 192.0.2.0/24 is removed from the ipcache, and then its entries are removed from the policy map.
  *
  * Rules have three sources: the user imports them (`apply`), Kubernetes provides them, or a container "declares" them
- * with a label such as `weir.egress`, or through its network. A mesh is several connected weir clusters.
+ * with a label such as `weir.egress`, or through its network.
  */
 import { Listeners } from '../../../base/core/index.ts';
 import { type CidrIdentities, type CidrIdentity, isMeshIdentity } from '../../../base/identity/index.ts';

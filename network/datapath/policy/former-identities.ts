@@ -1,11 +1,10 @@
 /**
  * Keeps a container's proxied connections open when `weir allow` adds rules to it.
  *
- * Rules apply to identities: numbers that stand for a container's labels. `weir allow` gives the container a new
- * identity, which may have other L7 rules (on HTTP, Kafka or TLS), and a connection is normally reset when it gets
- * another set of these. So this file writes the BPF map `weir_former`, which leads from the new identity to the former
- * one. Open connections may then keep the former L7 rules, which allow no more than the new ones. An `Owner` is the
- * container of a network endpoint.
+ * Rules apply to identities. `weir allow` gives the container a new identity, which may have other L7 rules (on HTTP,
+ * Kafka or TLS), and a connection is normally reset when it gets another set of these. So this file writes the BPF map
+ * `weir_former`, which leads from the new identity to the former one. Open connections may then keep the former L7
+ * rules, which allow no more than the new ones. An `Owner` is the container of a network endpoint.
  */
 import type { Maps } from '../../../bpf/index.ts';
 import type { Owner } from '../endpoint/endpoint.ts';

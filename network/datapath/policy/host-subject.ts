@@ -1,6 +1,6 @@
 /**
  * The host firewall's part in the policy map (bpf/lib/policy/host.h). With the host firewall on, the user's rules also
- * apply to connections to the host itself. The host is then a "subject" of that BPF map, as containers are: it has
+ * apply to connections to the host itself. The host is then a subject of that BPF map, as containers are: it has
  * entries that allow or deny its clients. Two flags tell the eBPF programs whether to use these entries, and whether to
  * only report denials.
  */

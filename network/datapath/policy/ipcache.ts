@@ -1,7 +1,7 @@
 /**
- * Keeps the ipcache up to date. Rules apply to "identities": numbers that stand for a kind of peer, such as the
- * containers with certain labels, a CIDR in a rule, this host or the world. The ipcache is the BPF map in which weir's
- * programs look up the identity of each address that is not a container of this host, with flags for routing it.
+ * Keeps the ipcache up to date. Rules apply to identities, such as those of the containers with certain labels, a CIDR
+ * in a rule, this host or the world. The ipcache is the BPF map in which weir's programs look up the identity of each
+ * address that is not a container of this host, with flags for routing it.
  *
  * A lookup returns only the entry with the longest matching prefix, but the prefixes come from independent sources,
  * such as the networks, the policy and the host's addresses. So each entry must also carry what the shorter prefixes

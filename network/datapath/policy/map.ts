@@ -1,7 +1,6 @@
 /**
  * Writes the policy map: the BPF map in which weir's programs look up whether a connection is allowed. Its keys have
- * "identities", numbers that stand for containers or address ranges. An entry allows or denies some ports between a
- * "subject", the identity to which the rule applies, and a "peer", the identity at the other end.
+ * identities of containers or address ranges. An entry allows or denies some ports between a subject and a peer.
  *
  * A policy has many entries, but a packet must see either the whole old policy or the whole new one. So each key also
  * contains a version number, the "generation", and the programs look only at the generation that the config map names.

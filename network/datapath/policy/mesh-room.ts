@@ -1,11 +1,10 @@
 /**
  * Keeps other clusters from filling the BPF maps that this cluster's policy needs.
  *
- * In a "mesh", several weir clusters are connected. The containers of the others appear here as identities (numbers
- * that stand for their labels), and each needs entries in the policy map, and in the request map for L7 rules. So two
- * limits apply: other clusters may together use only half of a map (`requireMeshRoom`), and their identities are
- * evicted when this cluster needs the space (`displacedBy`). The containers of a refused or evicted identity are not
- * reachable.
+ * The containers of the other clusters in a mesh appear here as identities, and each needs entries in the policy map,
+ * and in the request map for L7 rules. So two limits apply: other clusters may together use only half of a map
+ * (`requireMeshRoom`), and their identities are evicted when this cluster needs the space (`displacedBy`). The
+ * containers of a refused or evicted identity are not reachable.
  */
 import { UserError } from '../../../base/core/index.ts';
 import { isMeshIdentity } from '../../../base/identity/index.ts';

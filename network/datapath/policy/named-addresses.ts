@@ -1,9 +1,9 @@
 /**
  * Makes rules with DNS names apply to the external addresses to which these names have resolved.
  *
- * The kernel decides in two steps: one BPF map, the ipcache, gives an address a number (its "identity"), and the policy
- * map has the verdicts for each identity. A `Peer` is such an identity with its labels. One name can have thousands of
- * addresses, and an identity for each would fill the policy map.
+ * The kernel decides in two steps: one BPF map, the ipcache, gives an address its identity, and the policy map has the
+ * verdicts for each identity. A `Peer` is such an identity with its labels. One name can have thousands of addresses,
+ * and an identity for each would fill the policy map.
  *
  * So addresses that the rules treat alike share an identity: those that match the same name patterns and lie in the
  * same address range of the policy. A new address then usually needs one write to the ipcache, and none to the policy

@@ -2,7 +2,7 @@
  * Builds the keys of the two BPF maps that hold the policy: the policy map, which allows or denies a connection, and
  * the request map, which names its L7 rules. Both have the same key:
  * - `generation`: the version of the policy. During a change a map has two versions, of which one is in force (map.ts).
- * - `subject`: the identity (a number for containers with the same labels) to which the rule applies.
+ * - `subject`: the identity to which the rule applies.
  * - `peer`: the identity at the other end of the connection.
  * - The direction, the protocol and the port.
  */

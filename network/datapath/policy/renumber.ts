@@ -10,9 +10,8 @@
  * it stays set 3 and no connection is reset. If it changes only for cron, web keeps set 3, and cron gets a new number.
  *
  * Old and new sets are therefore matched by "position", not by content. A position says which connections a filter is
- * for: the subject (the containers to which the rule applies), the peer (the other end), the ports and the distance.
- * The distance is `near` for a peer on a shared network or for another host of the cluster, otherwise `far`. The
- * numbers are then assigned in this order:
+ * for: the subject, the peer, the ports and the distance. The distance is `near` for a peer on a shared network or for
+ * another host of the cluster, otherwise `far`. The numbers are then assigned in this order:
  * 1. Positions whose filter is unchanged keep the number of their old set.
  * 2. If a set has no such position, the largest group of its positions that share a new filter keeps the number.
  * 3. All other positions get the number of an equal, unchanged set, or a new number.

@@ -3,10 +3,9 @@
  * Kafka or TLS) the proxy applies to them. It also notifies the code that configures the proxy when these rules change.
  *
  * A "filter" has the L7 rules of one side of a connection. The map holds only a number for it, and a filter with its
- * number is a "set" (renumber.ts). Set 0 means that no L7 rules apply. A key has the ports, a "subject" (the identity
- * of the containers to which the rule applies), a "peer" (the identity at the other end), and a "generation": the
- * version of the policy, of which only one is in force (map.ts). Each entry has a set for two "distances": `near` for a
- * peer on a shared network or another host of the cluster, and `far` for all others.
+ * number is a "set" (renumber.ts). Set 0 means that no L7 rules apply. A key has the ports, a subject, a peer, and a
+ * generation, of which only one is in force (map.ts). Each entry has a set for two "distances": `near` for a peer on a
+ * shared network or another host of the cluster, and `far` for all others.
  *
  * For example, a rule lets `web` send only `GET /a` to port 80 of `api`. The entry for the subject `api`, the peer
  * `web` and port 80 then has the number of that filter. A connection without an entry bypasses the proxy, so

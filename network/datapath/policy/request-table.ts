@@ -3,10 +3,9 @@
  * connection. weir keeps this copy to look up what the kernel would find, for example to compare an old policy with a
  * new one (renumber.ts).
  *
- * Entries are stored by "subject", the containers to which a rule applies, and by "peer", the other end of the
- * connection. Both are identities: numbers that stand for labels or address ranges. An entry names a "set", a numbered
- * group of L7 rules, for each of two "distances": `near` for a peer on a shared network or another host of the cluster,
- * and `far` for all others.
+ * Entries are stored by subject and by peer. Both are identities. An entry names a "set", a numbered group of L7 rules,
+ * for each of two "distances": `near` for a peer on a shared network or another host of the cluster, and `far` for all
+ * others.
  */
 import { type Distance, lookUp, type RequestKey } from '../../../policy/index.ts';
 

@@ -3,9 +3,8 @@
  * map (which allows or denies connections) and the request map (which names their L7 rules). enforcement.ts decides
  * when that happens.
  *
- * The maps know containers by "identity": a number for all containers with the same labels. An identity with containers
- * on this host is a "subject", and has entries for its "peers": the identities that can be at the other end of a
- * connection, also of other hosts, address ranges and DNS names. To "resolve" a subject means to compute its entries.
+ * The maps know containers by identity. An identity with containers on this host is a subject, and has entries for its
+ * peers, also those of other hosts, address ranges and DNS names. To "resolve" a subject means to compute its entries.
  *
  * Resolving all subjects for each change would be correct, but slow. affected-subjects.ts says which can be left out.
  * If a map is full, identities of other clusters make room (mesh-room.ts).

@@ -1,8 +1,8 @@
 /**
- * In some companies, the internet is reachable only through an HTTP proxy, the "upstream proxy". weir lets containers
- * use it without any proxy settings: a DNS name that needs the proxy resolves to a synthetic address from the setting
- * `upstream-proxy-range`. A helper process, the "connector", accepts the connections to these addresses and relays them
- * to the proxy (features/l7/upstream/connector.ts).
+ * In some companies, the internet is reachable only through an upstream proxy. weir lets containers use it without any
+ * proxy settings: a DNS name that needs the proxy resolves to a synthetic address from the setting
+ * `upstream-proxy-range`. The connector accepts the connections to these addresses and relays them to the proxy
+ * (features/l7/upstream/connector.ts).
  *
  * This file leads those connections to the connector. It creates a network namespace in which the connector accepts
  * connections to any address, and routes the range there through the veth pair `weirup`. It also checks and repairs

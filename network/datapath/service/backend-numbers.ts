@@ -1,16 +1,15 @@
 /**
- * With session affinity, a client of a load-balanced service keeps its backend (a container's address and port), but
- * only while that backend takes new connections. The BPF programs need a quick test for that. So this file gives each
- * backend a number from 1 to 65,535, which the programs remember for the client, and keeps the number in a BPF map only
- * while the backend takes new connections. The numbers survive a restart of the agent.
+ * With session affinity, a client of a load-balanced service keeps its backend, but only while that backend takes new
+ * connections. The BPF programs need a quick test for that. So this file gives each backend a number from 1 to 65,535,
+ * which the programs remember for the client, and keeps the number in a BPF map only while the backend takes new
+ * connections. The numbers survive a restart of the agent.
  *
  * That map, `backend`, has two kinds of keys:
  * - `{ service: 0, slot: N }` exists while backend number N takes new connections. This file writes these.
  * - `{ service: ID, slot: I }` is position I in a "set", the list of backends from which a new connection gets one.
  *   balancer.ts writes these.
  *
- * A `key` parameter identifies one port of a service, such as "shop/web:80/tcp". A frontend is an address and port at
- * which clients reach it.
+ * A `key` parameter identifies one port of a service, such as "shop/web:80/tcp".
  */
 import { UserError } from '../../../base/core/index.ts';
 import { ServiceFlag } from '../../../bpf/index.ts';
@@ -62,8 +61,8 @@ export class BackendNumbers {
     const numbers = new Map<string, number>();
     for (const frontend of frontends) {
       const { id = 0, slots = 0, flags = 0 } = service.get(frontend) ?? {};
-      for (let slot = 0; isBalanced(flags) && slot < slots; slot++) {
-        const found = backend.get({ service: id, slot });
+      for (let position = 0; isBalanced(flags) && position < slots; position++) {
+        const found = backend.get({ service: id, slot: position });
         if (found !== undefined) numbers.set(targetName(found), found.number);
       }
     }
@@ -117,7 +116,7 @@ export class BackendNumbers {
   }
 
   #releaseNumbers(numbers: readonly number[]): void {
-    this.#maps.backend.deleteAll(numbers.map((slot) => ({ service: 0, slot })));
+    this.#maps.backend.deleteAll(numbers.map((number) => ({ service: 0, slot: number })));
     for (const number of numbers) {
       this.#active.delete(number);
       this.#used.delete(number);

@@ -2,9 +2,7 @@
  * The input of the load balancer (balancer.ts): one port of a service, with the addresses at which clients reach it and
  * the backends that get their connections. Both weir's own services and those of Kubernetes are described this way.
  *
- * A service is one virtual address for several containers, its backends. A floating address is an address for clients
- * outside that moves between hosts. A host "relays" a client when it forwards the client from one of its own ports to a
- * backend on another host. A mesh is several connected weir clusters.
+ * A host "relays" a client when it forwards the client from one of its own ports to a backend on another host.
  */
 
 export interface Backend {

@@ -45,12 +45,12 @@ function balancer(fake: FakeMaps = fakeMaps(), taken: number[] = []) {
   };
 }
 
-/** Returns each frontend with the addresses that its slots lead to. */
+/** Returns each frontend with the addresses that its positions lead to. */
 function leads({ maps }: FakeMaps): Record<string, string> {
-  const slots = [...maps.backend.entries()];
+  const positions = [...maps.backend.entries()];
   return Object.fromEntries(
     [...maps.service.entries()].map(([{ address, port, protocol }, { id, slots: count }]) => {
-      const targets = slots
+      const targets = positions
         .filter(([key]) => key.service === id)
         .toSorted(([a], [b]) => a.slot - b.slot)
         .map(([, target]) => `${target.address}:${target.port}`);
@@ -65,7 +65,7 @@ function active({ maps }: FakeMaps): number[] {
   return [...maps.backend.entries()].filter(([{ service }]) => service === 0).map(([{ slot }]) => slot);
 }
 
-test('backends on other hosts have the last slots, which only containers use', () => {
+test('backends on other hosts have the last positions, which only containers use', () => {
   const { fake, balancer: services } = balancer();
   const near = { address: '10.210.1.2', port: 80, weight: 1 };
   const far = { ...near, address: '10.210.99.2', isRemote: true as const };
@@ -77,7 +77,7 @@ test('backends on other hosts have the last slots, which only containers use', (
   );
 });
 
-test('a service has a slot for each unit of weight, and its address is marked', () => {
+test('a service has a position for each unit of weight, and its address is marked', () => {
   const { fake, balancer: services, ipcache } = balancer();
   services.set(WEB);
   assert.deepEqual(leads(fake), {
@@ -98,7 +98,7 @@ test('a change writes the new backends before the frontend refers to them', () =
       const [id, slots] =
         [...fake.maps.service.entries()].map(([, value]) => [value.id, value.slots])[0] ?? [];
       for (let slot = 0; slot < (slots ?? 0); slot++)
-        assert.ok(fake.maps.backend.get({ service: id ?? 0, slot }), 'every slot has a backend');
+        assert.ok(fake.maps.backend.get({ service: id ?? 0, slot }), 'every position has a backend');
       seen.add(`${slots}`);
     };
   services.set({ ...WEB, backends: WEB.backends.slice(0, 1) });

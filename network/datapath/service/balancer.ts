@@ -1,18 +1,17 @@
 /**
- * A service is one address for several containers, its backends. The BPF programs choose a backend for each new
- * connection, and this file writes the maps from which they choose, one port of a service at a time. It also binds the
- * ports of the host on which a service is published ("holds" them), so that no other process takes them.
+ * The BPF programs choose a service's backend for each new connection, and this file writes the maps from which they
+ * choose, one port of a service at a time. It also binds the ports of the host on which a service is published ("holds"
+ * them), so that no other process takes them.
  *
- * A frontend is an address and port at which clients reach the service. One port can have several, of these kinds: the
- * service's virtual address (`own`), an address of the host, a floating address, which moves between hosts, or an
- * external address of a Kubernetes Service. Each frontend refers by an id to a "set", a list of backends. Its positions
- * are "slots", and a backend fills slots in proportion to its weight.
+ * One port can have several frontends, of these kinds: the service's virtual address (`own`), an address of the host, a
+ * floating address, or an external address of a Kubernetes Service. Each frontend refers by an id to a "set", a list of
+ * backends. A backend fills positions in it in proportion to its weight.
  *
  * A set takes many writes, and no packet may see half of one. So sets are never changed. The new set is written under a
  * new id, one write points each frontend to it, and then the old set is deleted.
  *
  * For example, port 80 of a service refers to set 7 with two backends, and a third replica starts. The balancer writes
- * set 8 with three slots, changes the frontend to set 8, and deletes set 7. Open connections keep their backends.
+ * set 8 with three positions, changes the frontend to set 8, and deletes set 7. Open connections keep their backends.
  */
 import { type Family, ipFamily, Listeners, UserError } from '../../../base/core/index.ts';
 import type { HostPort } from '../../../base/kernel/index.ts';
@@ -33,7 +32,7 @@ import {
 import { ANY, isWildcard } from './port-table.ts';
 import { PublicPorts } from './public-ports.ts';
 import { type Relayed, RelayedBackends } from './relayed-backends.ts';
-import { spreadByWeight } from './slots.ts';
+import { spreadByWeight } from './weights.ts';
 
 export interface BalancerOptions {
   maps: Pick<Maps, 'service' | 'backend' | 'relayed' | 'config'>;
@@ -52,7 +51,7 @@ export interface BalancerOptions {
 interface BackendSet {
   id: number;
   slots: number;
-  /** The number of slots whose backends are on other hosts. These slots come last. */
+  /** The number of positions whose backends are on other hosts. These positions come last. */
   far: number;
   /** The address family of the backends. */
   family: Family;
@@ -203,7 +202,7 @@ export class Balancer {
     this.#relayed.remove(relayedBackends(port));
     for (const { id, slots } of sets.values())
       this.#options.maps.backend.deleteAll(
-        Array.from({ length: slots }, (_, slot) => ({ service: id, slot })),
+        Array.from({ length: slots }, (_, position) => ({ service: id, slot: position })),
       );
   }
 
@@ -256,16 +255,16 @@ export class Balancer {
       const [remoteBackends = [], localBackends = []] = [true, false].map((isFar) =>
         all.filter(({ isRemote = false }) => isRemote === isFar),
       );
-      const slots = [...localBackends, ...remoteBackends];
+      const ordered = [...localBackends, ...remoteBackends];
       const id = ++this.#lastSet;
-      const backends = slots.map(({ address, port: target }, slot) => {
+      const backends = ordered.map(({ address, port: target }, position) => {
         const number = this.#numbers.of(port.key, { address, port: target });
         return [
-          { service: id, slot },
+          { service: id, slot: position },
           { address, port: target, number },
         ] as const;
       });
-      sets.set(backendSetKey(frontend), { id, slots: slots.length, far: remoteBackends.length, family });
+      sets.set(backendSetKey(frontend), { id, slots: ordered.length, far: remoteBackends.length, family });
       maps.backend.setAll(backends);
     }
     this.#writeFrontends(entry);
@@ -284,7 +283,7 @@ export class Balancer {
   /**
    * Returns a frontend's map entry. The map is shared with the published ports of containers, for which `address` and
    * `port` are the target. For a service they mean something else: `address` is 0.0.0.0 or ::, and gives the family of
-   * the backends. `port` is the number of slots whose backends are on other hosts.
+   * the backends. `port` is the number of positions whose backends are on other hosts.
    */
   #mapValue(port: BalancedPort, { kind }: PortFrontend, { id, slots, far, family }: BackendSet): MapEntry {
     const address = ANY[family];

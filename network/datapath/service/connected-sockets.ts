@@ -52,15 +52,15 @@ export class ConnectedSockets {
 
   /**
    * Whether the Service's address and port (`frontend`) still lead to the backend that a socket was given. The backends
-   * of a Service are in the map `backend`, at the positions ("slots") 0 to `slots` - 1.
+   * of a Service are in the map `backend`, at the positions 0 to `slots` - 1.
    */
   #hasBackend({ frontend, frontendPort, backend, backendPort }: SocketRoute): boolean {
     const { maps } = this.#options;
     const key = { address: frontend, port: frontendPort, protocol: PROTOCOL.udp };
     const service = maps.service.get(key) ?? maps.service.get({ ...key, address: ANY[ipFamily(frontend)] });
     if (service === undefined) return false;
-    for (let slot = 0; slot < service.slots; slot++) {
-      const target = maps.backend.get({ service: service.id, slot });
+    for (let position = 0; position < service.slots; position++) {
+      const target = maps.backend.get({ service: service.id, slot: position });
       if (target?.address === backend && target.port === backendPort) return true;
     }
     return false;

@@ -1,7 +1,6 @@
 /**
  * A published port of a container or of a service, in the form that both have in common. The nftables rules in
- * ../stack/ are built from it. A frontend is the address and port that clients use, and a target is a backend behind
- * it.
+ * ../stack/ are built from it.
  */
 
 export interface Target {

@@ -1,10 +1,10 @@
 /**
- * When weir clusters are connected into a "mesh", containers can resolve names in the other clusters, such as
- * `api.us.weir` for the containers `api` of the cluster `us`. This file is the index of these names in memory.
- * name-map.ts writes them to the BPF map that answers DNS queries. It needs them apart from this cluster's names,
- * because those take precedence, and also get space in the map first.
+ * In a mesh, containers can resolve names in the other clusters, such as `api.us.weir` for the containers `api` of the
+ * cluster `us`. This file is the index of these names in memory. name-map.ts writes them to the BPF map that answers
+ * DNS queries. It needs them apart from this cluster's names, because those take precedence, and also get space in the
+ * map first.
  *
- * A name can exist once in each network group, a set of networks whose containers reach each other without rules.
+ * A name can exist once in each network group.
  */
 
 export interface MeshName {

@@ -3,11 +3,11 @@
  * while the agent is not running. A name that ends in ".weir" and is not in the map does not exist. Other unknown names
  * are resolved by the host's DNS servers.
  *
- * Each entry belongs to a network group, a set of networks whose containers reach each other without rules, and only
- * those containers can resolve it. Several things can have the same name. A service comes first, then containers of
- * this host, then those of other hosts. Names from other clusters come last, and may fill the map only to three
- * quarters. The code calls them names "of the mesh", since a mesh is several connected weir clusters, and a "peer" is
- * another cluster in it. A change of one container usually writes only that container's names.
+ * Each entry belongs to a network group, and only those containers can resolve it. Several things can have the same
+ * name. A service comes first, then containers of this host, then those of other hosts. Names from other clusters come
+ * last, and may fill the map only to three quarters. The code calls them names "of the mesh", since a mesh is several
+ * connected weir clusters, and a "peer" is another cluster in it. A change of one container usually writes only that
+ * container's names.
  *
  * For example, a service `web` has the entries "web" and "web.weir" in its network's group. If a container on another
  * host is also named `web`, queries still get the service's address.

@@ -1,10 +1,10 @@
 /**
- * Lists the frontends of one port of a load-balanced service, and the backends (containers) that each may use. A
- * frontend is an address and a port at which clients reach the service. For example, port 80 of a service with
- * `weir.publish=8080:80` has the frontends 10.210.0.5:80 (its virtual IP), 0.0.0.0:8080 and [::]:8080. Not every
- * backend suits every frontend: it may have the wrong IP version, or be on a host that accepts no forwarded clients.
+ * Lists the frontends of one port of a load-balanced service, and the backends (containers) that each may use. For
+ * example, port 80 of a service with `weir.publish=8080:80` has the frontends 10.210.0.5:80 (its virtual IP),
+ * 0.0.0.0:8080 and [::]:8080. Not every backend suits every frontend: it may have the wrong IP version, or be on a host
+ * that accepts no forwarded clients.
  *
- * A floating address is one that moves between hosts. Pure functions, for balancer.ts.
+ * Pure functions, for balancer.ts.
  */
 import { ICMP, ICMP6, ipFamily, SCTP, TCP, UDP } from '../../../base/core/index.ts';
 import type { Family } from '../../../base/core/index.ts';

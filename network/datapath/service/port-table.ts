@@ -70,7 +70,7 @@ export class PortTable {
     return [...this.#entries];
   }
 
-  /** Returns the ports of an endpoint, a container's interface on one network. `key` is Docker's id for it. */
+  /** Returns the ports of an endpoint. `key` is Docker's id for it. */
   of(key: string): Entry[] {
     return [...(this.#byEndpoint.get(key) ?? [])];
   }

@@ -4,7 +4,7 @@
  *
  * For an ordinary port of the host, the agent binds a socket, and the kernel reports a conflict. That does not cover
  * floating addresses, which move between hosts, or the external addresses of Kubernetes Services: no socket is bound to
- * them. So this file records which service has each of their ports. A frontend is an address and port that clients use.
+ * them. So this file records which service has each of their ports.
  */
 import { UserError } from '../../../base/core/index.ts';
 import type { Maps, ServiceKey } from '../../../bpf/index.ts';

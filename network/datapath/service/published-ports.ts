@@ -9,9 +9,8 @@
  * For example, `-p 8080:80` on a host with IPv6 gives two entries, for 0.0.0.0:8080 and [::]:8080, and both are
  * reserved at once. If nginx already listens there, nothing is published, and the error PORT_IN_USE names that process.
  *
- * To "hold" a port means to bind such a socket. A `key` parameter is Docker's id of an endpoint, a container's
- * interface on one network. The ports of load-balanced services are in balancer.ts, and only reserve their host ports
- * here.
+ * To "hold" a port means to bind such a socket. A `key` parameter is Docker's id of an endpoint. The ports of
+ * load-balanced services are in balancer.ts, and only reserve their host ports here.
  */
 import { describeError, ipFamily, Listeners, TCP, UDP, UserError } from '../../../base/core/index.ts';
 import type { Log } from '../../../base/core/index.ts';

@@ -5,7 +5,7 @@
  * (bpf/lib/service/relayed.h). This file writes that map.
  *
  * Several services can have the same backend, so it counts the uses of each. An entry also says whether one of these
- * services has a floating address, which moves between hosts, so that a connection may continue through another host.
+ * services has a floating address, so that a connection may continue through another host.
  */
 import { RelayedFlag } from '../../../bpf/index.ts';
 import type { Maps, ServiceKey } from '../../../bpf/index.ts';

@@ -1,7 +1,7 @@
 /**
  * Builds the nftables rules that spread the clients of a service's published port over its containers, with DNAT. The
  * same building blocks serve ports of the host, ports on floating addresses (which move between hosts), and Kubernetes'
- * node ports. A frontend is the address and port that clients use, and its targets are the backends. Pure functions.
+ * node ports. Pure functions.
  *
  * A hash of the client selects the backend. A few backends get a rule each. A map is used where all hosts must choose
  * the same backend, or where there are many ports.

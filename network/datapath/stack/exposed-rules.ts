@@ -4,9 +4,9 @@
  * thousands, so they are elements of sets and maps, and changing one costs the same however many there are. Only ports
  * with session affinity or with a list of allowed source ranges have chains of their own.
  *
- * A frontend is one such port, and its targets are the backends. They form a list in which each appears in proportion
- * to its weight, and a hash of the client selects a position in it, a "slot". For example, the node port 30080/tcp with
- * two equal backends has the elements "6 30080 0" and "6 30080 1" in the map `node-ports-choice-of-2`.
+ * The backends of a port form a list in which each appears in proportion to its weight, and a hash of the client
+ * selects a position in it. For example, the node port 30080/tcp with two equal backends has the elements "6
+ * 30080 0" and "6 30080 1" in the map `node-ports-choice-of-2`.
  *
  * A `LiveSet` is an nftables set that records its changes, so that only these are written to the kernel.
  */
@@ -14,7 +14,7 @@ import type { Family } from '../../../base/core/index.ts';
 import { LiveSet, nft, type NftSet, type TableContent } from '../../../base/kernel/index.ts';
 import type { Frontend } from '../service/frontend.ts';
 import { isWildcard } from '../service/port-table.ts';
-import { spreadByWeight } from '../service/slots.ts';
+import { spreadByWeight } from '../service/weights.ts';
 import {
   backendMap,
   backendValue,
@@ -36,7 +36,10 @@ class PortGroup {
   readonly ports: LiveSet;
   /** The ports that have no backend and reject their clients. */
   readonly #refused: LiveSet;
-  /** One map from port and slot to backend for each number of slots, because a rule needs that number as a constant. */
+  /**
+   * One map from port and position to backend for each number of positions, because a rule needs that number as a
+   * constant.
+   */
   readonly #choices = new Map<number, LiveSet>();
   /** The chains of the ports with affinity or source ranges, by `frontendName`. */
   readonly #special = new Map<string, TableContent & { entry: nft.Rule }>();
@@ -58,9 +61,9 @@ class PortGroup {
     const write = (set: LiveSet, at: string, data = ''): void => set.put(at, isPresent ? data : undefined);
     write(this.ports, key);
     if (targets.length === 0 && !isDropped) write(this.#refused, key);
-    const slots = affinitySeconds ? [] : spreadByWeight(targets);
-    for (const [slot, target] of slots.entries())
-      write(this.#choiceMap(slots.length), `${key} ${slot}`, backendValue(target));
+    const positions = affinitySeconds ? [] : spreadByWeight(targets);
+    for (const [position, target] of positions.entries())
+      write(this.#choiceMap(positions.length), `${key} ${position}`, backendValue(target));
     const special = isPresent ? this.#specialChains(frontend) : undefined;
     if (special === undefined) this.#special.delete(frontendName(frontend));
     else this.#special.set(frontendName(frontend), special);
@@ -71,8 +74,8 @@ class PortGroup {
     const family = this.#family;
     const choices = [...this.#choices].filter(([, map]) => map.elements.size > 0);
     const special = [...this.#special.values()];
-    const choose = choices.map(([slots, map]) =>
-      chooseFromMap(family, map, slots, [nft.SOURCE[family], nft.SOURCE_PORT]),
+    const choose = choices.map(([positions, map]) =>
+      chooseFromMap(family, map, positions, [nft.SOURCE[family], nft.SOURCE_PORT]),
     );
     const labels = [[nft.addLabel(PUBLISHED)], [nft.addLabel(EXPOSED)]];
     return {
@@ -99,18 +102,19 @@ class PortGroup {
   /** Marks the changes of the sets as written, and forgets the maps that have become empty. */
   settle(): void {
     for (const set of [this.ports, this.#refused, ...this.#choices.values()]) set.settle();
-    for (const [slots, map] of this.#choices) if (map.elements.size === 0) this.#choices.delete(slots);
+    for (const [positions, map] of this.#choices)
+      if (map.elements.size === 0) this.#choices.delete(positions);
   }
 
   get #choiceChain(): string {
     return `${this.name}-choice`;
   }
 
-  #choiceMap(slots: number): LiveSet {
+  #choiceMap(positions: number): LiveSet {
     const map =
-      this.#choices.get(slots) ??
-      new LiveSet(backendMap(`${this.#choiceChain}-of-${slots}`, this.#family, this.#key));
-    this.#choices.set(slots, map);
+      this.#choices.get(positions) ??
+      new LiveSet(backendMap(`${this.#choiceChain}-of-${positions}`, this.#family, this.#key));
+    this.#choices.set(positions, map);
     return map;
   }
 

@@ -2,9 +2,8 @@
  * Lets the host's firewall decide on the clients of a published port wherever it would for the bridge of the
  * container's runtime. Only Docker's iptables rules open ports regardless of that firewall. Without this, moving a
  * container to weir could expose a port that was closed. In the names here, to "ask" a chain means to send a
- * connection's first packet through it, and "consent" is that chain's accept. A frontend is a published address and
- * port, "exposed" ports are those of Kubernetes Services, and labels are conntrack labels. Pure functions, which build
- * parts of weir's nftables tables.
+ * connection's first packet through it, and "consent" is that chain's accept. "Exposed" ports are those of Kubernetes
+ * Services, and labels are conntrack labels. Pure functions, which build parts of weir's nftables tables.
  *
  * For FORWARD, weir's accept rule (accept-rule.ts), which normally accepts all packets for containers, must leave the
  * first packet to the later rules. That rule is in iptables, and not every build of iptables can list a match on

@@ -12,9 +12,8 @@
  * waits until the firewall has been unchanged for 500 ms, so that the script's `iptables -X` still succeeds. Then it
  * adds the chain and the jump again.
  *
- * With `host-routing: direct` (`skipsStack`), the BPF programs forward that traffic themselves. A frontend is a
- * published address and port. "Exposed" ports are Kubernetes' node ports and external addresses, and a floating address
- * is a service's address that moves between hosts. An uplink is an interface that leads to other machines.
+ * With `host-routing: direct` (`skipsStack`), the BPF programs forward that traffic themselves. "Exposed" ports are
+ * Kubernetes' node ports and external addresses.
  */
 import { describeError, Listeners, parseCidr } from '../../../base/core/index.ts';
 import type { Family, Log, Supervisor, Task } from '../../../base/core/index.ts';

@@ -6,9 +6,8 @@
  * setting `masquerade-ports`. Connections that the host forwards to a container must keep the client's address, because
  * policy depends on it, so other rules keep them from being masqueraded.
  *
- * "The world" is everything outside weir's networks. A frontend is a published address and port, and its targets are
- * the containers behind it. "Exposed" ports are those of Kubernetes Services, whose backend may be another machine.
- * Labels are conntrack labels (marks.ts).
+ * "The world" is everything outside weir's networks. "Exposed" ports are those of Kubernetes Services, whose backend
+ * may be another machine. Labels are conntrack labels (marks.ts).
  */
 import { DEVICE as CONNECTOR_DEVICE } from '../proxy/connector-device.ts';
 import { cidrContains, parseCidr, SCTP, TCP, UDP } from '../../../base/core/index.ts';

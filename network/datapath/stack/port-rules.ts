@@ -1,7 +1,6 @@
 /**
- * Builds the nftables rules that lead clients from other machines to the ports that containers and services publish. A
- * frontend is a published address and port, and its targets are the containers behind it. Pure functions; tables.ts
- * adds the result to weir's tables.
+ * Builds the nftables rules that lead clients from other machines to the ports that containers and services publish.
+ * Pure functions; tables.ts adds the result to weir's tables.
  *
  * Usually DNAT does that (`translationRules`). With `-p 8080:80`, a packet to 192.0.2.1:8080 gets the destination
  * 10.210.0.2:80 in prerouting, and the host forwards it through its own firewall, as for Docker's bridge.

@@ -4,8 +4,7 @@
  *
  * Listing entries walks netfilter's whole table. So changes only record the affected ports and addresses, and `sweep`
  * checks them later. A service's removed backend keeps its TCP connections while its container runs, and its UDP
- * clients while it replies ("draining"). A frontend is a published address and port, and its targets are the backends,
- * the containers behind it. "Exposed" frontends are the node ports and external addresses of Kubernetes.
+ * clients while it replies ("draining"). "Exposed" frontends are the node ports and external addresses of Kubernetes.
  *
  * For example, a client keeps sending to the published port 53/udp while the container behind it is replaced. Without
  * the deletion, its datagrams would go to the old address for as long as it keeps sending.

@@ -4,7 +4,7 @@
  * firewalld. Further checks report rules of the administrator that block weir's containers or miss them (obstacles.ts).
  *
  * With `host-routing: direct` (`skipsStack`), BPF programs forward that traffic past the stack. Only the traffic of
- * floating addresses, the addresses of services that move between hosts, then still needs it.
+ * floating addresses then still needs it.
  */
 import type { api, Comparison } from '../../../base/core/index.ts';
 import type { HostRouting, HostRoutingState } from './host-routing.ts';

@@ -5,11 +5,8 @@
  * this folder build with the forward chains of this file, and own-tables.ts writes the result. Pure functions.
  *
  * Terms:
- * - A frontend is a published address and port, and its targets are the containers behind it.
  * - "Exposed" refers to Kubernetes' node ports and external addresses.
- * - A floating address is a service's address that moves between hosts.
  * - A port "asks" if the host's own firewall rules must accept its new connections (host-consent.ts).
- * - An uplink is an interface that leads to other machines.
  * - "The programs" are weir's BPF programs, and labels are conntrack labels (marks.ts).
  */
 import { type Family, ipFamily, parseCidr } from '../../../base/core/index.ts';

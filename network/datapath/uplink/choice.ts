@@ -1,9 +1,8 @@
 /**
  * Chooses the host's network interfaces to which weir attaches its BPF programs. Pure functions, for uplinks.ts.
  *
- * An uplink is an interface that leads to other machines, such as eth0. The user can name one with the setting
- * `uplink`, and otherwise they are detected. The host's bridges and its loopback device are chosen too, because clients
- * of published ports also arrive there.
+ * The user can name an uplink with the setting `uplink`, and otherwise they are detected. The host's bridges and its
+ * loopback device are chosen too, because clients of published ports also arrive there.
  */
 import { cidrContains, parseCidr } from '../../../base/core/index.ts';
 import type { Family } from '../../../base/core/index.ts';

@@ -2,8 +2,8 @@
  * Stores what users have set with `weir service create`, and finds the backends of these services (load balancers). A
  * definition is one port of such a service, and stays until the user deletes it or its network is removed.
  *
- * Its backends are the containers that its `--selector` matches, and the "fixed" addresses from `--backend`. A member
- * is a container on one network. Container labels and Docker Swarm are the other sources of services (source.ts).
+ * Its backends are the containers that its `--selector` matches, and the "fixed" addresses from `--backend`. Container
+ * labels and Docker Swarm are the other sources of services (source.ts).
  */
 import type { Member, Records } from '../contract.ts';
 import { type Definition, type FixedBackend, selects } from './definition.ts';

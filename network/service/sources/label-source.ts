@@ -3,8 +3,8 @@
  * example, all containers of a network with `weir.service=web:80` become the backends of port 80 of the service `web`.
  * This file keeps the parsed labels of running containers, and returns them by service and by container.
  *
- * A member is a container on one network; its `node` is set if it runs on another host. `floating` has the ports that
- * are published on a single address instead of all addresses of the host.
+ * The `node` of a member is set if it runs on another host. `floating` has the ports that are published on a single
+ * address instead of all addresses of the host.
  */
 import type { Member } from '../contract.ts';
 import { type LabelledPort, parseLabels } from './labels.ts';

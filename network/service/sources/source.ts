@@ -1,8 +1,7 @@
 /**
- * A service is a load balancer in front of containers, which are its backends. This file has the common interface of
- * the three sources that can declare one: labels of containers (`LabelSource`), `weir service create`
- * (`DefinitionSource`) and Docker Swarm (`SwarmSource`). Several can declare the same service, which then has the ports
- * and backends of all of them.
+ * This file has the common interface of the three sources that can declare a service: labels of containers
+ * (`LabelSource`), `weir service create` (`DefinitionSource`) and Docker Swarm (`SwarmSource`). Several can declare the
+ * same service, which then has the ports and backends of all of them.
  */
 import type { Member, PortProtocol } from '../contract.ts';
 import type { FloatingPort } from './floating-port.ts';

@@ -3,8 +3,7 @@
  * virtual address, and weir has to balance all ports of that address over the service's containers (tasks). This file
  * keeps the virtual addresses that Docker has reported, and presents each as a weir service.
  *
- * The backends are the tasks on weir networks: those on this host and, in a cluster, on others. A member is a container
- * on one network.
+ * The backends are the tasks on weir networks: those on this host and, in a cluster, on others.
  */
 import type { Member } from '../contract.ts';
 import { declaredBackend } from './label-source.ts';

@@ -1,6 +1,5 @@
 /**
- * The options of `weir top` that choose edges and their order. An edge is a combination of client, server, port and
- * verdict, for which traffic is summed.
+ * The options of `weir top` that choose edges and their order.
  */
 import { inCluster, usage } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
