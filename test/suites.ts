@@ -220,6 +220,7 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   { name: 'web page', files: 'ui page-decisions', concerns: 'ui features/page observe/query' },
   { name: 'Compose stacks', files: 'stacks/*', concerns: 'driver features/bridges ipam network/endpoint' },
   { name: 'Debian package', files: 'package', peers: 'package-depends', concerns: DELIVERY },
+  { name: 'restrictions of the units', files: 'unit-restrictions', concerns: 'plugin-config' },
 ];
 
 /** The lab tests that run only with `--long`, each on hosts of its own. */
@@ -357,6 +358,13 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
     name: 'observation',
     files: 'metrics observe-cluster records',
     concerns: 'observe cli/bugtool examples/monitoring',
+  },
+  {
+    name: 'features under systemd',
+    files: 'unit-features',
+    peers: 'package-depends',
+    concerns: `plugin-config base/kernel base/core/run-program.ts cluster/managed features/deadlines features/l7/spawn-proxy.ts
+      features/multi-host/encryption features/page/server-process.ts`,
   },
   { name: 'RPM and archive', files: 'any-linux', peers: 'debian-trixie rpm glibc-2.28', concerns: DELIVERY },
   {

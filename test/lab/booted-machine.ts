@@ -9,7 +9,10 @@ import type { Result, RunOptions } from './run.ts';
 
 const SYSTEMD = '/lib/systemd/systemd';
 
-/** Arguments: the machine's folder and its root folder. All changes are written to the machine's folder. */
+/**
+ * Arguments: the machine's folder, its root folder, and the service to enable, if any. All changes are written to the
+ * machine's folder.
+ */
 const BOOT = `
   group=$(findmnt -t cgroup2 -n -o TARGET | head -n 1)/$(basename "$1")
   mkdir -p "$group"
@@ -37,12 +40,12 @@ const BOOT = `
       mkdir -p "$1/$store" "$root/var/lib/$store"
       mount --bind "$1/$store" "$root/var/lib/$store"
     done
-    if [ ! -e "$1/prepared" ]; then # of the services that the root folder has enabled, Docker alone is started
+    if [ ! -e "$1/prepared" ]; then # of the services that the root folder has enabled, none is started
       rm -rf "$root"/etc/systemd/system/*.wants "$root"/etc/rc?.d/* "$root/etc/weir" "$root/var/lib/weir" "$root/usr/sbin/policy-rc.d"
       rm -f "$root/var/lib/man-db/auto-update" # each apt command would index all manual pages, for seconds
       if [ "$2" = / ]; then rm -f "$root"/var/lib/apt/lists/*_Packages*; fi # it needs no package, and apt would read them all
       mkdir -p "$root/etc/systemd/system/multi-user.target.wants"
-      ln -s /lib/systemd/system/docker.service "$root/etc/systemd/system/multi-user.target.wants"
+      if [ -n "$3" ]; then ln -s "/lib/systemd/system/$3" "$root/etc/systemd/system/multi-user.target.wants"; fi
       touch "$1/prepared"
     fi
     ip link set lo up
@@ -50,7 +53,7 @@ const BOOT = `
     pivot_root . mnt
     umount -l /mnt
     exec env -i container=weir PATH=/usr/sbin:/usr/bin:/sbin:/bin ${SYSTEMD} --unit=multi-user.target
-  ' boot "$1" "$2"`;
+  ' boot "$1" "$2" "$3"`;
 
 /** Options of a test that needs systemd. */
 export const NEEDS_SYSTEMD = existsSync(SYSTEMD) ? {} : { skip: missing('systemd') };
@@ -58,18 +61,20 @@ export const NEEDS_SYSTEMD = existsSync(SYSTEMD) ? {} : { skip: missing('systemd
 export class BootedMachine implements AsyncDisposable {
   readonly folder: string;
   readonly #root: string;
+  readonly #hasDocker: boolean;
   #boot: ChildProcess | undefined;
   #init = 0;
 
-  private constructor(folder: string, root: string) {
+  private constructor(folder: string, root: string, hasDocker: boolean) {
     this.folder = folder;
     this.#root = root;
+    this.#hasDocker = hasDocker;
   }
 
   /** Boots a copy-on-write copy of the root folder `root` and waits until all enabled services have started. */
-  static async start(name: string, root: string): Promise<BootedMachine> {
+  static async start(name: string, root: string, { hasDocker = true } = {}): Promise<BootedMachine> {
     await clearLeftovers();
-    const machine = new BootedMachine(claimFolder(name), root);
+    const machine = new BootedMachine(claimFolder(name), root, hasDocker);
     try {
       await machine.boot();
     } catch (error) {
@@ -81,7 +86,8 @@ export class BootedMachine implements AsyncDisposable {
 
   /** Boots the machine again after `powerOff`, with its files. */
   async boot(): Promise<void> {
-    const child = background(['bash', '-euc', BOOT, 'boot', this.folder, this.#root]);
+    const service = this.#hasDocker ? 'docker.service' : '';
+    const child = background(['bash', '-euc', BOOT, 'boot', this.folder, this.#root, service]);
     this.#boot = child;
     let output = '';
     for (const stream of [child.stdout, child.stderr])
