@@ -10,11 +10,12 @@ import type { Result, RunOptions } from './run.ts';
 const SYSTEMD = '/lib/systemd/systemd';
 
 /**
- * Arguments: the machine's folder, its root folder, and the service to enable, if any. All changes are written to the
- * machine's folder.
+ * Arguments: the machine's folder, its root folder, the service to enable, and whether to mount the root cgroup. The last
+ * two can be empty. All changes are written to the machine's folder.
  */
 const BOOT = `
-  group=$(findmnt -t cgroup2 -n -o TARGET | head -n 1)/$(basename "$1")
+  cgroups=$(findmnt -t cgroup2 -n -o TARGET | head -n 1)
+  group=$cgroups/$(basename "$1")
   mkdir -p "$group"
   echo $$ >"$group/cgroup.procs"
   exec unshare --mount --net --pid --cgroup --uts --ipc --fork --kill-child --propagation private bash -euc '
@@ -27,6 +28,7 @@ const BOOT = `
     mount -t bpf bpf "$root/sys/fs/bpf"
     mount -t tmpfs tmpfs "$root/tmp"
     mount -t tmpfs -o mode=755 tmpfs "$root/run"
+    if [ -n "$4" ]; then mkdir "$root/run/root-cgroup"; mount --bind "$4" "$root/run/root-cgroup"; fi
     mount -t tmpfs -o mode=755 tmpfs "$root/dev"
     mkdir -p "$root/dev/pts" "$root/dev/shm" "$root/dev/net"
     mount -t devpts -o newinstance,ptmxmode=666 devpts "$root/dev/pts"
@@ -53,28 +55,35 @@ const BOOT = `
     pivot_root . mnt
     umount -l /mnt
     exec env -i container=weir PATH=/usr/sbin:/usr/bin:/sbin:/bin ${SYSTEMD} --unit=multi-user.target
-  ' boot "$1" "$2" "$3"`;
+  ' boot "$1" "$2" "$3" "\${4:+$cgroups}"`;
 
 /** Options of a test that needs systemd. */
 export const NEEDS_SYSTEMD = existsSync(SYSTEMD) ? {} : { skip: missing('systemd') };
 
+interface BootOptions {
+  /** Whether Docker starts at boot. Default: true. */
+  hasDocker?: boolean;
+  /** Whether the agent can attach programs to the root cgroup, as on the other lab hosts. Rules on bridges need that. */
+  hasRootCgroup?: boolean;
+}
+
 export class BootedMachine implements AsyncDisposable {
   readonly folder: string;
   readonly #root: string;
-  readonly #hasDocker: boolean;
+  readonly #options: BootOptions;
   #boot: ChildProcess | undefined;
   #init = 0;
 
-  private constructor(folder: string, root: string, hasDocker: boolean) {
+  private constructor(folder: string, root: string, options: BootOptions) {
     this.folder = folder;
     this.#root = root;
-    this.#hasDocker = hasDocker;
+    this.#options = options;
   }
 
   /** Boots a copy-on-write copy of the root folder `root` and waits until all enabled services have started. */
-  static async start(name: string, root: string, { hasDocker = true } = {}): Promise<BootedMachine> {
+  static async start(name: string, root: string, options: BootOptions = {}): Promise<BootedMachine> {
     await clearLeftovers();
-    const machine = new BootedMachine(claimFolder(name), root, hasDocker);
+    const machine = new BootedMachine(claimFolder(name), root, options);
     try {
       await machine.boot();
     } catch (error) {
@@ -86,8 +95,9 @@ export class BootedMachine implements AsyncDisposable {
 
   /** Boots the machine again after `powerOff`, with its files. */
   async boot(): Promise<void> {
-    const service = this.#hasDocker ? 'docker.service' : '';
-    const child = background(['bash', '-euc', BOOT, 'boot', this.folder, this.#root, service]);
+    const { hasDocker = true, hasRootCgroup = false } = this.#options;
+    const choices = [hasDocker ? 'docker.service' : '', hasRootCgroup ? 'yes' : ''];
+    const child = background(['bash', '-euc', BOOT, 'boot', this.folder, this.#root, ...choices]);
     this.#boot = child;
     let output = '';
     for (const stream of [child.stdout, child.stderr])

@@ -16,7 +16,12 @@ import type { LabNamespace } from './namespace.ts';
 import { run } from './run.ts';
 
 const SLOW = { timeoutMs: 480_000 };
-const [FIRST, SECOND, BLOCKED, FLOATING] = ['192.168.93.11', '192.168.93.12', '192.168.93.66', '203.0.113.10'];
+const [FIRST, SECOND, BLOCKED, FLOATING] = [
+  '192.168.93.11',
+  '192.168.93.12',
+  '192.168.93.66',
+  '203.0.113.10',
+];
 /** Not a mount at first, so a unit has to mount it where the host sees it. */
 const BPFFS = '/run/own-bpf';
 const SETTINGS = `bpffs: ${BPFFS}
@@ -58,14 +63,20 @@ function write(machine: BootedMachine, path: string, text: string, mode = 0o600)
 async function addUplink(machine: BootedMachine, address: string): Promise<void> {
   const owner = await sites.lan.segment.neighbour(`unit-uplink${uplinks++}`);
   await owner.run(['ip', 'link', 'set', 'eth0', 'netns', String(machine.init)]);
-  await sh(`ip link set eth0 up; ip address add ${address}/24 dev eth0; ip route add default via ${SITE}`, machine);
+  await sh(
+    `ip link set eth0 up; ip address add ${address}/24 dev eth0; ip route add default via ${SITE}`,
+    machine,
+  );
 }
 
 async function install(machine: BootedMachine, file: string, address: string): Promise<void> {
   await addUplink(machine, address);
   await run(['cp', '-rT', peer('package-depends'), `/proc/${machine.init}/root/depends`]);
   await run(['cp', file, `/proc/${machine.init}/root/weir.deb`]);
-  await sh(`mkdir /etc/weir; rm -f /etc/resolv.conf; echo 'nameserver ${SITE}' >/etc/resolv.conf; ${USER}`, machine);
+  await sh(
+    `mkdir /etc/weir; rm -f /etc/resolv.conf; echo 'nameserver ${SITE}' >/etc/resolv.conf; ${USER}`,
+    machine,
+  );
   write(machine, '/etc/weir/weir.yaml', `${SETTINGS}node-name: host${address.slice(-1)}\n`);
   write(machine, '/etc/weir/upstream.crt', readFileSync(sites.outside.authority.cert, 'utf8'));
   write(machine, '/etc/weir/webhooks', 'json http://127.0.0.1:8901/\n');
@@ -105,16 +116,29 @@ async function expectRules(): Promise<void> {
   await expectHello(() => fetchIn('client', 'site/public'));
   assert.match(await fetchIn('client', 'site/private'), /Access denied/);
   await expectSecret('of-alice');
-  await expectHello(() => fetchIn('bridged', `${FIRST}:8080/public`));
+  await eventually(async () => assert.equal(await fetchIn('bridged', '-k https://api.example/'), 'ok'));
+  await assert.rejects(fetchIn('bridged', '-k https://other.example/'), /Could not resolve/);
   await assert.rejects(fetchFrom(stranger, `${FIRST}:8080/public`), /timed out|Timeout/);
   await eventually(() => sh('weir status'));
+}
+
+async function expectPage(): Promise<void> {
+  const login = `-H 'content-type: application/json' -H 'weir-page: 1' -d '{"password":"the admin password"}'`;
+  await eventually(() => sh(`${CURL} -f -c /cookies ${login} 127.0.0.1:8900/login`));
+  assert.match(await sh(`${CURL} -b /cookies 127.0.0.1:8900/v1/containers`), /"client"/);
+}
+
+async function expectLocalhost(): Promise<void> {
+  await sh('docker run -d --network host -v /www:/www lab httpd -f -p 127.0.0.1:82 -h /www');
+  await expectHello(() => sh(`${CURL} 127.0.0.1:82/public`));
+  assert.equal(await sh(`weir run --allow localhost:82 -- --rm lab ${CURL} 127.0.0.1:82/public`), 'hello');
 }
 
 before(
   async () => {
     sites = started.use(await startSites('unit'));
     stranger = await sites.lan.segment.neighbour('unit-stranger', `${BLOCKED}/24`);
-    first = started.use(await BootedMachine.start('unit1', '/'));
+    first = started.use(await BootedMachine.start('unit1', '/', { hasRootCgroup: true }));
     second = started.use(await BootedMachine.start('unit2', '/'));
     const env = { DPKG_DEB_COMPRESSOR_LEVEL: '1' };
     const output = await run([join(CHECKOUT, 'scripts/package'), first.folder], { ...SLOW, env });
@@ -142,9 +166,10 @@ test('two hosts form a cluster with etcd, and encrypt the traffic of their conta
   assert.match(await sh('wg show all transfer'), /\t[1-9]\d*\t[1-9]\d*$/m);
 });
 
-test('a published port answers another machine', async () => {
+test('a published port answers another machine and the host', async () => {
   await start('web', `--network shop -p 8080:80 ${SERVER}`);
   await expectHello(() => fetchFrom(sites.outside.place, `${FIRST}:8080/public`));
+  await expectHello(() => sh(`${CURL} 127.0.0.1:8080/public`));
 });
 
 test('rules on requests and on DNS names allow and deny', async () => {
@@ -163,7 +188,10 @@ test("a secret's command reads home folders, changes its user, and uses setuid p
       ...['--every', '1h', '--from-command', command],
     ]);
   await set('echo first');
-  await start('agent', `--network shop -v ${BUNDLE} -l weir.secrets=api -l weir.egress=api.example:443 ${IDLE}`);
+  await start(
+    'agent',
+    `--network shop -v ${BUNDLE} -l weir.secrets=api -l weir.egress=api.example:443 ${IDLE}`,
+  );
   await expectSecret('first');
   for (const [command, value] of [
     ['cat ~/token', 'of-root'],
@@ -171,7 +199,10 @@ test("a secret's command reads home folders, changes its user, and uses setuid p
     ['runuser -u alice -- setuid-cat /root/token', 'of-root'],
     ["su - alice -c 'cat token'", 'of-alice'],
     ['docker run --rm --network none -v /root:/root lab cat /root/token', 'of-root'],
-    ["unshare --mount --pid --fork sh -c 'mount --bind /home/alice /mnt; chroot / cat /mnt/token'", 'of-alice'],
+    [
+      "unshare --mount --pid --fork sh -c 'mount --bind /home/alice /mnt; chroot / cat /mnt/token'",
+      'of-alice',
+    ],
   ] as const) {
     await set(command);
     await eventually(() => expectSecret(value));
@@ -181,7 +212,9 @@ test("a secret's command reads home folders, changes its user, and uses setuid p
 test("the hook of a floating address changes the host's files and routes", async () => {
   await sh(`weir floating add public ${FLOATING} --announce hook --hosts host1`);
   await start('floating', `--network shop -l weir.service=float:80 -l weir.publish=public:80:80 ${SERVER}`);
-  await eventually(async () => assert.equal(await sh('cat /tmp/hook /etc/hook'), `add ${FLOATING}\nadd ${FLOATING}`));
+  await eventually(async () =>
+    assert.equal(await sh('cat /tmp/hook /etc/hook'), `add ${FLOATING}\nadd ${FLOATING}`),
+  );
   assert.match(await sh('test -e /home/alice/hook; ip route'), /blackhole 198\.51\.100\.77/);
   await sites.outside.place.run(['ip', 'route', 'add', FLOATING, 'via', FIRST]);
   await expectHello(() => fetchFrom(sites.outside.place, `${FLOATING}/public`));
@@ -195,9 +228,11 @@ test('a notification reaches its webhook', async () => {
 });
 
 test('the host firewall closes a port, and a block list drops an address', async () => {
-  await sh('mkdir /www; echo hello >/www/public; docker run -d --network host -v /www:/www lab httpd -f -p 81 -h /www');
+  await sh(
+    'mkdir /www; echo hello >/www/public; docker run -d --network host -v /www:/www lab httpd -f -p 81 -h /www',
+  );
   for (const port of [81, 8080]) await expectHello(() => fetchFrom(stranger, `${FIRST}:${port}/public`));
-  await sh('weir firewall set all:8080,all:80');
+  await sh('weir firewall set all:8080,all:80,all:82');
   await assert.rejects(fetchFrom(stranger, `${FIRST}:81/public`), /timed out|Timeout/);
   await expectHello(() => fetchFrom(stranger, `${FIRST}:8080/public`));
   await sh(`weir block add ${BLOCKED}`);
@@ -206,23 +241,17 @@ test('the host firewall closes a port, and a block list drops an address', async
 
 test("rules hold on Docker's bridge", async () => {
   await sh('weir bridges on --yes; docker network create plain');
-  await start('bridged', `--network plain -l weir.egress=api.example:443,host:8080,web:80 ${IDLE}`);
+  await start('bridged', `--network plain -l weir.egress=api.example:443 ${IDLE}`);
   await eventually(async () => assert.equal(await fetchIn('bridged', '-k https://api.example/'), 'ok'));
   await assert.rejects(fetchIn('bridged', '-k https://other.example/'), /Could not resolve/);
 });
 
 test('the permanent page accepts a login, and lists the containers', async () => {
   await sh('echo the admin password | weir ui password');
-  const login = `-H 'content-type: application/json' -H 'weir-page: 1' -d '{"password":"the admin password"}'`;
-  await eventually(() => sh(`${CURL} -f -c /cookies ${login} 127.0.0.1:8900/login`));
-  assert.match(await sh(`${CURL} -b /cookies 127.0.0.1:8900/v1/containers`), /"client"/);
+  await expectPage();
 });
 
-test("a sandbox of weir run reaches a port of the host's localhost", async () => {
-  await sh('docker run -d --network host -v /www:/www lab httpd -f -p 127.0.0.1:82 -h /www');
-  await expectHello(() => sh(`${CURL} 127.0.0.1:82/public`));
-  assert.equal(await sh(`weir run --allow localhost:82 -- --rm lab ${CURL} 127.0.0.1:82/public`), 'hello');
-});
+test("a sandbox of weir run reaches a port of the host's localhost", expectLocalhost);
 
 test('an allow expires while the service is stopped, and weir.socket then starts the agent', async () => {
   await sh('weir allow named web:80 --for 1h');
@@ -250,20 +279,30 @@ test('after a boot without the agent, weir-firewall.service alone loads the tabl
   await sh('systemctl mask weir.socket weir docker.socket docker');
   await first.powerOff();
   await first.boot();
+  await addUplink(first, FIRST);
   assert.equal(await sh('systemctl is-active weir-firewall'), 'active');
   assert.match(await sh('journalctl -b -u weir-firewall'), /host firewall loaded[^]*wait for the agent/);
+  assert.match(await sh(`ls -R ${BPFFS}/weir`), /gate/);
   // A real machine has its uplink at boot.
-  await addUplink(first, FIRST);
   await sh(`rm -rf ${BPFFS}/weir/block; systemctl reload weir-firewall`);
-  await eventually(async () => assert.match(await sh('journalctl -b -u weir-firewall'), /lists loaded on eth0/));
+  await eventually(async () =>
+    assert.match(await sh('journalctl -b -u weir-firewall'), /lists loaded on eth0/),
+  );
   assert.match(await sh('nft list tables'), /inet weir-firewall$/m);
   await sites.outside.place.run(['ip', 'neighbour', 'flush', 'all']);
   await eventually(() => assert.rejects(fetchFrom(sites.outside.place, `${FIRST}:8080`), /connect to/));
   await assert.rejects(fetchFrom(stranger, `${FIRST}:8080`), /timed out|Timeout/);
 });
 
-test('the agent takes over from weir-firewall.service, and all rules hold again', async () => {
+test("the agent takes over from weir-firewall.service, also with the manual's tighter drop-in", async () => {
+  const page = readFileSync(join(CHECKOUT, 'docs/reference/service.md'), 'utf8');
+  const [, dropIn = ''] = /## Tighten[^]*?```ini\n([^`]+)/.exec(page) ?? [];
+  await sh('mkdir /etc/systemd/system/weir.service.d');
+  write(first, '/etc/systemd/system/weir.service.d/tight.conf', dropIn, 0o644);
   await sh('systemctl unmask weir.socket weir docker.socket docker; systemctl start weir docker');
   await expectRules();
   await expectHello(() => fetchIn('client', 'far/public'));
+  await expectPage();
+  await expectLocalhost();
+  assert.match(await sh('cat /proc/$(systemctl show -P MainPID weir)/status'), /^NoNewPrivs:\s+1$/m);
 });

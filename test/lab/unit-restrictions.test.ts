@@ -14,14 +14,17 @@ import { run } from './run.ts';
 type Report = Map<string, string>;
 
 /** The names of the capabilities, in the order of their numbers. */
-const CAPABILITIES = words(`chown dac_override dac_read_search fowner fsetid kill setgid setuid setpcap linux_immutable
+const CAPABILITIES =
+  words(`chown dac_override dac_read_search fowner fsetid kill setgid setuid setpcap linux_immutable
   net_bind_service net_broadcast net_admin net_raw ipc_lock ipc_owner sys_module sys_rawio sys_chroot sys_ptrace sys_pacct
   sys_admin sys_boot sys_nice sys_resource sys_time sys_tty_config mknod lease audit_write audit_control setfcap
   mac_override mac_admin syslog wake_alarm block_suspend audit_read perfmon bpf checkpoint_restore`);
-const DENIED_CALLS = words(`@clock @cpu-emulation @module @obsolete @raw-io @reboot @swap io_uring_setup perf_event_open
+const DENIED_CALLS =
+  words(`@clock @cpu-emulation @module @obsolete @raw-io @reboot @swap io_uring_setup perf_event_open
   userfaultfd realtime personality`);
 const DENIED_FAMILIES = words('AF_ALG AF_KEY AF_XDP');
-const AGENT_LOSES = words(`sys_module sys_rawio sys_boot sys_time sys_pacct sys_tty_config syslog audit_control audit_read
+const AGENT_LOSES =
+  words(`sys_module sys_rawio sys_boot sys_time sys_pacct sys_tty_config syslog audit_control audit_read
   mac_override linux_immutable lease wake_alarm block_suspend`);
 const FIREWALL_KEEPS = words('net_admin bpf perfmon sys_admin sys_resource dac_override');
 const PROBE = `[Service]
