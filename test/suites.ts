@@ -114,7 +114,13 @@ const API: Omit<Suite, 'part'>[] = [
     concerns: 'features/page',
   },
   { name: 'the permanent page', folder: 'test/api', files: 'page', concerns: 'features/page agent/api' },
-  { name: 'completion in shells', folder: 'test/api', files: 'completion.long', peers: 'shells', concerns: 'cli features/help' },
+  {
+    name: 'completion in shells',
+    folder: 'test/api',
+    files: 'completion.long',
+    peers: 'shells',
+    concerns: 'cli features/help',
+  },
   { name: 'setup', folder: 'test/api', files: 'setup', concerns: 'scripts' },
   { name: 'other interfaces', folder: 'test/api', files: '*', concerns: 'base/kvstore features/secrets' },
   {
@@ -207,7 +213,7 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   {
     name: 'scene "l7"',
     files:
-      'blocked-domains bridge-names deadlines dns-rules hubble loopback-dns protect requests-labels secret-access suggest-names',
+      'blocked-domains bridge-names deadlines dns-rules hubble localhost-firewall loopback-dns protect requests-labels secret-access suggest-names',
     sharesProcess: 'by default',
     concerns: `${PROXY} features/block features/deadlines features/names features/protect features/secrets features/suggest observe/hubble`,
   },

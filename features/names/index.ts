@@ -13,5 +13,5 @@ export { DnsProxy } from './proxy/proxy.ts';
 export { ProxiedNames, type ProxyExceptions } from './rules/proxied-names.ts';
 export { refusedNames, allowedProxies } from './allowed-proxies.ts';
 
-export { relayedEvent } from './rules/denied-query.ts';
+export { refusedEvent, relayedEvent } from './rules/denied-query.ts';
 export { serversAt } from './rules/dns-server.ts';

@@ -37,7 +37,7 @@ import { monitorSubsystem } from '../../observe/feature.ts';
 import { deadlinesSubsystem } from '../deadlines/feature.ts';
 import { loopbackProxySubsystem } from '../l7/feature.ts';
 import { loopbackSlot } from '../l7/index.ts';
-import { relayedEvent } from '../names/index.ts';
+import { refusedEvent, relayedEvent } from '../names/index.ts';
 import { authoritySubsystem } from '../secrets/feature.ts';
 import { TRACE_NEEDS } from '../trace/feature.ts';
 import { findRuleHome, traceContainers, traceHere } from '../trace/index.ts';
@@ -272,30 +272,43 @@ const localhostSubsystem = defineSubsystem({
   open: (inputs) => {
     const endpointOf = (containerId: string) =>
       inputs.datapath.endpoints.list().find(({ owner }) => owner?.containerId === containerId);
-    const findRoute = (containerId: string, port: number): Route | undefined => {
+    const trace = (containerId: string, port: number): api.TraceResult | undefined => {
       const ends = {
         source: { endpoint: `container-id:${containerId}` },
         destination: { labels: ['reserved:host'] },
       };
       try {
-        const traced = traceHere(inputs, { ...ends, dports: [{ port, protocol: 'TCP' }] });
-        if (inputs.config.policyLabels !== 'on' || traced.verdict === 'denied') return undefined;
-        if (mayRelay(traced)) return 'direct';
+        return traceHere(inputs, { ...ends, dports: [{ port, protocol: 'TCP' }] });
       } catch {
         return undefined; // The container has ended.
       }
+    };
+    const findRoute = (containerId: string, port: number): Route | undefined => {
+      const traced = inputs.config.policyLabels === 'on' ? trace(containerId, port) : undefined;
+      if (traced === undefined || traced.verdict === 'denied') return undefined;
+      if (mayRelay(traced)) return 'direct';
       const { owner, addresses: [address] = [] } = endpointOf(containerId) ?? {};
       const slot = owner && loopbackSlot(inputs.datapath, owner, port);
       return slot === undefined || address === undefined ? undefined : { slot, address };
     };
-    const onRelayed = (containerId: string, from: number, port: number): void => {
+    const publish = (
+      containerId: string,
+      from: number,
+      port: number,
+      describe: typeof relayedEvent,
+    ): void => {
       const endpoint = endpointOf(containerId);
       if (endpoint === undefined) return;
       const client = { address: endpoint.addresses[0] ?? '', port: from, protocol: TCP, endpoint };
-      const event = relayedEvent({ client, server: { address: '127.0.0.1', port, identity: RESERVED.host } });
+      const event = describe({ client, server: { address: '127.0.0.1', port, identity: RESERVED.host } });
       inputs.monitor.publish({ ...event, revision: inputs.policy.revision });
     };
-    return followContainers(new LocalhostRelays({ ...inputs, findRoute, onRelayed }), inputs);
+    const onRelayed = (id: string, from: number, port: number): void => publish(id, from, port, relayedEvent);
+    const onRefused = (id: string, from: number, port: number): void => {
+      const { verdict, egress } = trace(id, port) ?? {};
+      if (verdict === 'denied') publish(id, from, port, (ends) => refusedEvent(ends, egress !== 'denied'));
+    };
+    return followContainers(new LocalhostRelays({ ...inputs, findRoute, onRelayed, onRefused }), inputs);
   },
 });
 

@@ -84,6 +84,8 @@ interface Sources {
   loopbackProxy: Pick<LoopbackProxy, 'connect'> | undefined;
   /** Called for each direct connection. The proxy reports the requests of the others. */
   onRelayed: (containerId: string, clientPort: number, port: number) => void;
+  /** Called for each connection without a route. */
+  onRefused?: (containerId: string, clientPort: number, port: number) => void;
 }
 
 export class LocalhostRelays {
@@ -141,6 +143,7 @@ export class LocalhostRelays {
     const findRoute = (): Route | undefined => this.#parts.findRoute(containerId, port);
     const server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
       const route = findRoute();
+      if (route === undefined) this.#parts.onRefused?.(containerId, client.remotePort ?? 0, port);
       const join = (one: Socket, other: Socket): void => relay(one, other, sockets, JSON.stringify(route));
       const onAllowed = (socket: Socket): void =>
         sockets.size < MAX_SOCKETS ? join(socket, connectToHost(port)) : void socket.destroy();

@@ -34,7 +34,10 @@ export function commandFailed(message: string, hint: string): UserError {
 
 function failed(what: string): UserError {
   const trial = `sudo env -i -C / HOME=${homedir()} PATH=${PATH} sh -c COMMAND`;
-  return commandFailed(`the command ${what}`, `weir shows none of its output; try it with ${trial}`);
+  return commandFailed(
+    `the command ${what}`,
+    `weir shows none of its output; try it with ${trial}; if that works, see weir help reference/service`,
+  );
 }
 
 /**

@@ -175,8 +175,8 @@ const OF_UNDO: Check[] = [
   {
     kind: 'rules',
     level: 'note',
-    text: 'no rule applies on a bridge, so all that the labels deny will be open',
-    remedy: 'if the stack is to stay there, remove these labels; until then, weir status warns about them',
+    text: 'on a bridge, all that the labels deny is open unless weir bridges is on',
+    remedy: 'run weir bridges on, or remove these labels; until then, weir status warns about them',
     applies: hasRules,
   },
 ];

@@ -62,6 +62,17 @@ export function relayedEvent(ends: Pick<DeniedQuery, 'client' | 'server'>): Omit
   return { ...event, audit: 0, reason: 0, ctState: CtState.CT_NEW, tcpFlags: SYN };
 }
 
+/** Returns the event of a relayed connection that the container's rules or the host firewall have refused. */
+export function refusedEvent(
+  ends: Pick<DeniedQuery, 'client' | 'server'>,
+  isByFirewall: boolean,
+): Omit<FlowEvent, 'revision'> {
+  const [reason, direction] = isByFirewall
+    ? [DropReason.DROP_HOST_POLICY, PolicyDirection.DIRECTION_INGRESS]
+    : [DropReason.DROP_POLICY, PolicyDirection.DIRECTION_EGRESS];
+  return { ...relayedEvent(ends), type: EventType.EVENT_DROP, reason, direction };
+}
+
 /** Returns the event of a query, without the policy revision. */
 export function deniedQueryEvent({
   name,

@@ -13,6 +13,7 @@ import {
   DROP_INTERNAL_NETWORK,
   DROP_NAME_LIMIT,
   DROP_POLICY_DENY,
+  HOST_DROP_REASONS,
   POLICY_DROP_REASONS,
   REASON_NOT_TLS,
 } from '../../../base/core/drop-reasons.ts';
@@ -60,7 +61,12 @@ type Remedy = Pick<Denial, 'allow' | 'alsoOpens' | 'reason' | 'isExpected'>;
  * The drop reasons that count as denials. Other drops are left out: either no policy has caused them, or they are
  * temporary, and the client's next packet passes.
  */
-const DENIAL_REASONS = new Set([...POLICY_DROP_REASONS, DROP_INTERNAL_NETWORK, DROP_NAME_LIMIT]);
+const DENIAL_REASONS = new Set([
+  ...POLICY_DROP_REASONS,
+  ...HOST_DROP_REASONS,
+  DROP_INTERNAL_NETWORK,
+  DROP_NAME_LIMIT,
+]);
 const ONLY_TLS = `${REASON_NOT_TLS}; for another protocol such as SSH, add --no-inspect all, and allow the name and port without a request`;
 /** Matches an entry that ends with operations, as in `github.com:443 /a/git-receive-pack push main`. */
 const HAS_OPERATIONS = /\s\S+\s+[a-z]+(\s|$)/;
@@ -79,7 +85,8 @@ export function destinationName(flow: api.Flow): string {
   const { containerName, dnsNames, ip } = destination;
   const asked = askedName(flow);
   if (asked !== undefined) return clip(asked, MAX_NAME);
-  if (isToLocalhost(flow)) return 'localhost';
+  if (isToLocalhost(flow) || (HOST_DROP_REASONS.has(flow.reasonCode) && ip === '127.0.0.1'))
+    return 'localhost';
   if (containerName !== undefined) return inCluster(containerName, destination);
   return hostEntity(destination) ?? dnsNames?.find(isDnsName) ?? addressText(ip);
 }
@@ -124,6 +131,8 @@ function describePacket(flow: api.Flow): Denial {
 function findRemedy(flow: api.Flow): Remedy {
   const entry = denyingEntry(flow);
   if (entry !== undefined) return entryRemedy(flow, entry);
+  if (HOST_DROP_REASONS.has(flow.reasonCode))
+    return { reason: 'the host firewall denies it; see weir help guides/host-firewall' };
   if (flow.reasonCode === DROP_POLICY_DENY)
     return { reason: `a deny rule matches ${flow.ruleLabels.join(', ')}`.trim() };
   if (!lacksRule(flow)) return { reason: isOtherProtocol(flow) ? ONLY_TLS : flow.reason };
