@@ -140,7 +140,7 @@ test('the arguments of a preset are names, in which only * and | have a meaning'
 test('a call with wrong arguments is refused with the right form, and allows nothing', () => {
   const own = { push: PUSH, site: 'takes <name>\n<name>.example:443', wrong: 'takes <a>\n<b>.example:443' };
   const cases: [string, RegExp][] = [
-    ['@push', /takes 2 arguments \(write '@push REPOSITORY BRANCHES' as one item\)/],
+    ['@push', /takes 2 arguments \(write '@push REPOSITORY BRANCHES' as one entry\)/],
     ['@push a/b main extra', /takes 2 arguments/],
     ['@push https://git.example/a/b main', /"https:\/\/git.example\/a\/b" is not an argument/],
     ...['a/../b', 'a/.+)(', 'a/b/', 'a||b', 'a//b'].map((name): [string, RegExp] => [
