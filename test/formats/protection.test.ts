@@ -51,7 +51,7 @@ test("the page's password of 0.5.0 still logs in", async () => {
 test('the open entries and waiting notifications of 0.5.0 are read', async () => {
   let restored: unknown;
   const entries = { restore: (all: unknown) => void (restored = all) };
-  await new EntryFile(join(copy, 'review.json'), entries as never).load({ warn: assert.fail as never });
+  await new EntryFile(join(copy, 'review.json'), entries as never).load({ warn: assert.fail });
   assert.match(JSON.stringify(restored), /shop\/db/);
   assert.equal(await new Queue(join(copy, 'notifications.json')).load(), true);
 });

@@ -4,7 +4,7 @@ import { type Context, isNamed, MODES, requirePeer, runWithDockerd, runWithPlugi
 import { compiledPath } from './test-files.ts';
 
 /** The commit of the last release. It also has a row in test/peers.txt. */
-const LAST_RELEASE = 'c8f1c6d2';
+const LAST_RELEASE = '5d44c1eb';
 
 function only(context: Context, ...names: string[]): Context {
   return { ...context, files: context.files.filter((file) => isNamed(file, ...names)) };

@@ -136,14 +136,15 @@ function findRemedy(flow: api.Flow): Remedy {
     return { reason: `a deny rule matches ${flow.ruleLabels.join(', ')}`.trim() };
   if (!lacksRule(flow)) return { reason: isOtherProtocol(flow) ? ONLY_TLS : flow.reason };
   if (flow.direction === 'ingress') return { reason: ingressReason(flow) };
-  if (
-    flow.ruleLabels.some((label) => label.startsWith('weir:from=network ')) &&
-    !flow.ruleLabels.some((label) => label.startsWith('weir:from=weir.egress='))
-  )
-    return { reason: 'the option weir.egress of the network denies it' };
+  if (isOnlyByNetwork(flow)) return { reason: 'the option weir.egress of the network denies it' };
   const { item, alsoOpens, reason = '' } = findAllowance(flow, 'egress', nameSelector);
   if (reason === NO_SSH) return { reason, isExpected: true };
   return item === undefined ? { reason } : { allow: item, ...(alsoOpens.length > 0 && { alsoOpens }) };
+}
+
+function isOnlyByNetwork({ ruleLabels }: api.Flow): boolean {
+  const hasOrigin = (start: string): boolean => ruleLabels.some((label) => label.startsWith(`weir:from=${start}`));
+  return hasOrigin('network ') && !hasOrigin('weir.egress=');
 }
 
 function ingressReason({ destination, ruleLabels }: api.Flow): string {
