@@ -143,7 +143,8 @@ function findRemedy(flow: api.Flow): Remedy {
 }
 
 function isOnlyByNetwork({ ruleLabels }: api.Flow): boolean {
-  const hasOrigin = (start: string): boolean => ruleLabels.some((label) => label.startsWith(`weir:from=${start}`));
+  const hasOrigin = (start: string): boolean =>
+    ruleLabels.some((label) => label.startsWith(`weir:from=${start}`));
   return hasOrigin('network ') && !hasOrigin('weir.egress=');
 }
 
