@@ -19,6 +19,7 @@ const ANSWERS: Answers = {
       ...['s$(id)', 's`id`', 's t', 's\nt', 's;t', 's*', ''].map((project) => ({ name: 'solo', project })),
     ],
   },
+  'GET /v1/review': { entries: [{ id: '3f9c02ab71' }] },
   'GET /v1/presets': [{ name: 'npm' }, { name: 'ours' }],
 };
 
@@ -62,6 +63,9 @@ for (const [line, expected] of Object.entries({
   'weir help PORT_IN_U': 'PORT_IN_USE',
   'weir help policy im': 'import',
   'weir cut shop-web-1 shop-d': 'shop-db-1',
+  'weir policy trace -s shop/w': 'shop/web',
+  'weir policy trace -d container-name:so': 'container-name:solo',
+  'weir review --allow ': '3f9c02ab71',
   'weir protect shop/': 'shop/web shop/db',
   "weir run --allow 'a.com:443 GET /' --allow '@": '@npm @ours',
   'weir sandbox claude --allow @o': '@ours',

@@ -17,7 +17,7 @@ async function help(...words: string[]): Promise<string> {
   return out;
 }
 
-for (const words of [[], ['status'], ['endpoint', 'list']])
+for (const words of [[], ['version'], ['endpoint', 'list']])
   test(`"weir help ${words.join(' ')}" prints the same as --help`, async () => {
     assert.equal(await help(...words), (await runWeir([...words, '--help'])).out);
   });
@@ -26,6 +26,10 @@ test('the name of a command and of pages shows the command, and then names the p
   const pages = '\nIn the manual: weir help guides/protect, weir help reference/protect\n';
   assert.equal(await help('protect'), (await runWeir(['protect', '--help'])).out + pages);
   assert.match(await help('guides/protect'), /^.+\n=+\n/);
+});
+
+test('a command without a page of its name names its pages too', async () => {
+  assert.match(await help('service'), /\nIn the manual: weir help ports, weir help services\n$/);
 });
 
 test('a name of two pages shows the guide, and names the reference', async () => {

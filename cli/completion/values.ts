@@ -18,7 +18,7 @@ export interface Request {
 }
 
 type Source = readonly string[] | ((request: Request) => string[] | Promise<string[]>);
-type List = 'listContainers' | 'listPresets' | 'listNetworks' | 'listSecrets';
+type List = 'listContainers' | 'listPresets' | 'listNetworks' | 'listSecrets' | 'getReview';
 
 /** Returns the agent's answer; undefined if no agent runs, if it is slow, or if this user may not ask it. */
 async function ask<Id extends List>({ client }: Request, operation: Id): Promise<Result<Id> | undefined> {
@@ -33,6 +33,11 @@ type Container = Result<'listContainers'>['containers'][number];
 
 function ofContainers(namesOf: (container: Container) => string[]): Source {
   return async (request) => (await ask(request, 'listContainers'))?.containers.flatMap(namesOf) ?? [];
+}
+
+/** Returns the ways in which `weir policy trace` can name a container. */
+function traceNames({ name, project, service }: Container): string[] {
+  return [name, ...(project ? [`${project}/${service}`] : []), `container-name:${name}`];
 }
 
 function namesIn(operation: 'listNetworks' | 'listSecrets'): Source {
@@ -56,8 +61,13 @@ async function presetEntries(request: Request): Promise<string[]> {
 /** Each pattern matches a command with one of its options or arguments: `observe --project`, or `cut <container>`. */
 export const SOURCES: readonly (readonly [place: RegExp, source: Source])[] = [
   [/^help <topic>$/, ({ start }) => helpWords(start)],
+  [/^policy trace --(src|dst)$/, ofContainers(traceNames)],
   [
-    / (<container>|<endpoint>|--(from-|to-)?container|--(src|dst)(-endpoint)?)$|^endpoint \w+ <id>$|^monitor --(from|to|related-to)$|^top <names>$/,
+    /^review --(allow|deny)$/,
+    async (request) => (await ask(request, 'getReview'))?.entries.map(({ id }) => id) ?? [],
+  ],
+  [
+    / (<container>|<endpoint>|--(from-|to-)?container|--(src|dst)-endpoint)$|^endpoint \w+ <id>$|^monitor --(from|to|related-to)$|^top <names>$/,
     ofContainers(({ name }) => [name]),
   ],
   [/ --(from-|to-)?project$/, ofContainers(({ project }) => [project])],

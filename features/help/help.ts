@@ -25,6 +25,29 @@ import { render } from './render.ts';
 
 const TOPICS = 'topics';
 const MAX_SUGGESTIONS = 3;
+/** The pages for the commands that have none of their own name. */
+export const COMMAND_PAGES: Readonly<Record<string, readonly string[]>> = {
+  agent: ['settings', 'systemd'],
+  ca: ['tls'],
+  cleanup: ['install'],
+  completion: ['reference/help'],
+  config: ['settings'],
+  cut: ['ps'],
+  firewall: ['host-firewall'],
+  fqdn: ['egress', 'dns'],
+  network: ['docker'],
+  preset: ['presets'],
+  report: ['guides/sandbox'],
+  review: ['protect'],
+  run: ['sandbox'],
+  sandbox: ['coding-agents'],
+  schema: ['reference/help'],
+  secret: ['https', 'secrets'],
+  service: ['ports', 'services'],
+  status: ['troubleshooting'],
+  top: ['observe', 'history'],
+  ui: ['page'],
+};
 
 /** Shows the help for the arguments of `weir help`. Throws a usage error if there is none. */
 export function showHelp(program: Command, io: Io, words: string[]): void {
@@ -32,7 +55,7 @@ export function showHelp(program: Command, io: Io, words: string[]): void {
   const commands = program.commands.map((command) => command.name());
   if (commands.includes(topic)) {
     findCommand(program, words).outputHelp();
-    return io.out(pointer('In the manual', pagesNamed(topic), commands));
+    return io.out(pointer('In the manual', (COMMAND_PAGES[topic] ?? [topic]).flatMap(pagesNamed), commands));
   }
   if (listPages().length === 0)
     throw new CommandError('the manual is missing in this installation', { hint: 'install weir again' });

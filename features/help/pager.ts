@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import type { Io } from '../../base/command/index.ts';
 
+const LESS = 'less -R';
 const PIPE_WIDTH = 80;
 /** Longer lines are hard to read. */
 const MAX_WIDTH = 120;
@@ -21,7 +22,7 @@ export function page(io: Io, format: Format): void {
   const width = Math.max(MIN_WIDTH, Math.min(size.columns - 1, MAX_WIDTH));
   const text = format(width, (isLess || pager === '') && !io.env['NO_COLOR']);
   const fits = text.split('\n').length <= size.rows;
-  if (fits || pager === '' || !runPager(isLess ? 'less -R' : pager, text, io)) io.out(text);
+  if (fits || pager === '' || !runPager(isLess ? LESS : pager, text, io)) io.out(text);
 }
 
 /** Returns whether the pager could be started. Blocks until it ends, so that Ctrl-C concerns only the pager. */
@@ -29,7 +30,8 @@ function runPager(command: string, input: string, { env }: Io): boolean {
   // With LESSSECURE, less starts no shell: a user who may run only weir with sudo would otherwise get root's.
   const { status, signal } = spawnSync('/bin/sh', ['-c', command], {
     input,
-    stdio: ['pipe', 'inherit', 'ignore'],
+    // `more` reads its keys from stderr. A missing `less` is no error, so the shell must not report it.
+    stdio: ['pipe', 'inherit', command === LESS ? 'ignore' : 'inherit'],
     env: { ...env, LESSSECURE: '1' },
   });
   return status === null ? signal !== null : !NOT_STARTED.includes(status);

@@ -4,7 +4,8 @@ import { test } from 'node:test';
 import { Lexer } from 'marked';
 import { installedPath } from '../../base/core/index.ts';
 import { longTest } from '../../base/core/long.test-support.ts';
-import { listCodes, listPages, lookUp, wholePage } from './manual.ts';
+import { COMMAND_PAGES } from './help.ts';
+import { listCodes, listPages, lookUp, wholePage, pagesNamed } from './manual.ts';
 import { type Layout, render } from './render.ts';
 
 const LAYOUT: Layout = { width: 30, isStyled: false, linkTarget: (href) => href };
@@ -65,4 +66,8 @@ longTest('the layout of each page has all words of its text in their order', () 
 longTest('each error code and drop reason has its explanation', () => {
   assert.ok(listCodes().length > 200);
   for (const code of listCodes()) assert.match(lookUp(code)[0]?.page.name ?? code, /errors|drop-reasons/);
+});
+
+test('each page that is listed for a command exists', () => {
+  for (const name of Object.values(COMMAND_PAGES).flat()) assert.notDeepEqual(pagesNamed(name), [], name);
 });

@@ -36,7 +36,7 @@ function failed(what: string): UserError {
   const trial = `sudo env -i -C / HOME=${homedir()} PATH=${PATH} sh -c COMMAND`;
   return commandFailed(
     `the command ${what}`,
-    `weir shows none of its output; try it with ${trial}; if that works, see weir help reference/service`,
+    `weir shows none of its output; try it with ${trial}; if that works, see weir help systemd`,
   );
 }
 

@@ -233,3 +233,8 @@ test('a rule that is imported again is the same object, and equal rules of a fil
   assert.deepEqual([before[0], after[3]], [before[2], before[2]]);
   assert.notEqual(before[0], before[2]);
 });
+
+test('the output of weir policy get is refused with the reason', () => {
+  for (const text of ['[]\nRevision: 10\n', '{\n  "revision": 10,\n  "rules": []\n}\n'])
+    assert.throws(() => parsePolicy(text, 'a.json'), /a\.json:1:1: .*output of weir policy get/);
+});

@@ -7,7 +7,7 @@ import { UserError } from '../../base/core/index.ts';
 import type { Rule } from '../rule.ts';
 import { isCompose, parseCompose } from './compose.ts';
 import { readDocuments, readJson } from './document.ts';
-import { type Field, quote } from './field.ts';
+import { type Field, quote, Source } from './field.ts';
 import { isKubernetesObject, parseKubernetesObject } from './kubernetes-object.ts';
 import { type Dialect, parseRule } from './rule.ts';
 import { parseSelector } from './selector.ts';
@@ -29,6 +29,7 @@ const MAX_KNOWN = 2000;
  * Throws UserError POLICY_INVALID for the first error: `file:line:column: path: problem; hint`.
  */
 export function parsePolicy(text: string, file: string): Rule[] {
+  refuseListing(text, file);
   // The fast JSON parser knows no positions. After an error, the YAML parser reads the text again to report the line.
   const json = readJson(text, file);
   if (json !== undefined) {
@@ -39,6 +40,18 @@ export function parsePolicy(text: string, file: string): Rule[] {
     }
   }
   return readDocuments(text, file).flatMap(parseRoot);
+}
+
+/** Refuses the output of `weir policy get`. It also has the rules of labels, which an import would make permanent. */
+function refuseListing(text: string, file: string): void {
+  const isListing =
+    /^\{\s*"revision": ?\d+,\s*"rules"/.test(text) || /\]\r?\nRevision: \d+\s*$/.test(text.slice(-40));
+  if (isListing)
+    throw new Source(file).error(
+      0,
+      '$',
+      'is the output of weir policy get, which also has the rules of labels; copy the rules that you want into a list',
+    );
 }
 
 function parseRoot(root: Field): Rule[] {

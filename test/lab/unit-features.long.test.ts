@@ -295,7 +295,7 @@ test('after a boot without the agent, weir-firewall.service alone loads the tabl
 });
 
 test("the agent takes over from weir-firewall.service, also with the manual's tighter drop-in", async () => {
-  const page = readFileSync(join(CHECKOUT, 'docs/reference/service.md'), 'utf8');
+  const page = readFileSync(join(CHECKOUT, 'docs/reference/systemd.md'), 'utf8');
   const [, dropIn = ''] = /## Tighten[^]*?```ini\n([^`]+)/.exec(page) ?? [];
   await sh('mkdir /etc/systemd/system/weir.service.d');
   write(first, '/etc/systemd/system/weir.service.d/tight.conf', dropIn, 0o644);

@@ -109,7 +109,7 @@ test('the units deny their system calls also to a process with all capabilities'
 });
 
 test("the manual's drop-ins return one right, or all of them", NEEDS_SYSTEMD, async () => {
-  const page = readFileSync(join(CHECKOUT, 'docs/reference/service.md'), 'utf8');
+  const page = readFileSync(join(CHECKOUT, 'docs/reference/systemd.md'), 'utf8');
   const [one = '', all = ''] = [...page.matchAll(/```ini\n([^`]+)/g)].map(([, text]) => text);
   const rest = (names: string[]): string[] => names.filter((name) => !/module|AF_ALG/.test(name));
   const report = await probe(unitText('weir.service'), one);

@@ -20,7 +20,7 @@ const CAUSES = {
   body: 'the rules need the body of the request, which has not arrived in time',
   credential: 'the body has a credential of its own, beside the secret that weir adds; remove that field',
   busy: 'the client has too many requests in progress',
-  name: "the server's certificate is for another name",
+  name: "the server's certificate is for another name, or the request has only an address",
   trust: "the server's certificate is not trusted or has expired; see the setting upstream-ca",
   client: "the server does not accept the proxy's client certificate, or demands one",
   h2: 'the server speaks only HTTP/2, which a client gets only if it offers nothing else',
