@@ -5,6 +5,7 @@ import { CACHE, type Checkout, digest } from '../runner/checkout.ts';
 import type { TestFile } from '../runner/test-files.ts';
 import type { Fault } from './faults.ts';
 import type { ReachRecords } from './reach.ts';
+import { NO_END } from './warm-process.ts';
 import type { Workspace } from './workspace.ts';
 
 /** With `--quick`, the tests of a fault may take this CPU time, as it was recorded. Compiling C takes longer anyway. */
@@ -103,9 +104,10 @@ export class Judge {
     const copy = await workspace();
     const warm = this.#isWarm(fault, test) ? await copy.tryWarm(fault, test, limitSeconds) : null;
     let failure = warm ?? (await copy.tryFault(fault, test, limitSeconds)).failure;
-    // A test with real processes can fail by chance, which must not count as a catch.
-    if (failure !== undefined && !this.#options.isQuick && test.suite.part !== 'unit')
-      failure = (await copy.tryFault(fault, test, limitSeconds)).failure;
+    // A test with real processes can fail by chance, and any test can be late on a busy machine. Neither is a catch.
+    const isLate = failure?.startsWith(NO_END) === true;
+    if (isLate || (failure !== undefined && test.suite.part !== 'unit'))
+      failure = (await copy.tryFault(fault, test, 2 * limitSeconds)).failure;
     failure ??= '';
     appendFileSync(TRIALS, `${JSON.stringify([key, failure])}\n`);
     return failure;

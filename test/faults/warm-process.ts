@@ -4,6 +4,9 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import type { WarmAnswer } from './warm-main.ts';
 
+/** Begins the failure of a test that was stopped at its time limit. */
+export const NO_END = 'no end within';
+
 export class WarmProcess {
   readonly #child: ChildProcess;
   readonly #answers: AsyncIterator<string, undefined>;
@@ -30,7 +33,7 @@ export class WarmProcess {
     clearTimeout(timer);
     if (value !== undefined) return JSON.parse(value) as WarmAnswer;
     this.stop();
-    return isOverdue ? `no end within ${Math.round(limitSeconds)} s` : null;
+    return isOverdue ? `${NO_END} ${Math.round(limitSeconds)} s` : null;
   }
 
   stop(): void {

@@ -32,7 +32,7 @@ import {
 } from './probes.ts';
 import { instrument } from './site.ts';
 import type { WarmAnswer } from './warm-main.ts';
-import { WarmProcess } from './warm-process.ts';
+import { NO_END, WarmProcess } from './warm-process.ts';
 
 const execute = promisify(execFile);
 
@@ -241,7 +241,7 @@ export class Workspace {
     await closed;
 
     const title = new RegExp(`^${FAILURE_MARK}(.*)`, 'm').exec(output)?.[1];
-    const other = code === null ? `no end within ${Math.round(limitSeconds)} s` : `exit code ${code}`;
+    const other = code === null ? `${NO_END} ${Math.round(limitSeconds)} s` : `exit code ${code}`;
     const seconds = (performance.now() - started) / 1000;
     const [, user = seconds, system = 0] = /^CPU time: (\S+) (\S+)$/m.exec(output) ?? [];
     return {

@@ -1,0 +1,180 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { type AddressInfo, Server } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { Listeners, silentLog, type TaskOptions } from '../../base/core/index.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
+import { until } from '../../base/core/wait.test-support.ts';
+import { openEmbeddedStore } from '../../base/kvstore/index.ts';
+import { Link, type MeshPeer } from '../../cluster/index.ts';
+import { Dialer } from './dialer.ts';
+import { type Caller, dial } from './link.ts';
+import { Mesh } from './mesh.ts';
+import type { MeshOptions } from './options.ts';
+import { FakeKernel } from './paths.test-support.ts';
+import { added, addressOf, HOST_RECORD, US } from './peer.test-support.ts';
+import { HOST } from './records.ts';
+import { Session } from './session.ts';
+
+/** A host of the cluster `eu`. Its tasks run only in `runTasks`: each once after its start, and after each wake. */
+class Host {
+  readonly peers = new Map<string, MeshPeer>([['us', US]]);
+  readonly onSettings = new Listeners();
+  readonly remotes = new Set<string>();
+  readonly tasks = new Set<TaskOptions>();
+  readonly due = new Set<TaskOptions>();
+  isFull = false;
+
+  options(kernel: FakeKernel): MeshOptions {
+    const start = (task: TaskOptions) => {
+      for (const all of [this.tasks, this.due]) all.add(task);
+      return { wake: () => void this.due.add(task), stop: async () => void this.tasks.delete(task) };
+    };
+    const add = (address: string): void => {
+      if (this.isFull) throw new Error('the map is full');
+      this.remotes.add(address);
+    };
+    const [onOthers, onPublishing, none] = [
+      new Listeners<[string | undefined]>(),
+      new Listeners(),
+      new Map() as never,
+    ];
+    return sketchOf<MeshOptions>({
+      settings: { self: { name: 'eu' }, peers: this.peers as never, onChange: this.onSettings },
+      networks: { list: () => [], onChange: new Listeners() },
+      policyLabels: { onNames: new Listeners(), hasName: () => false },
+      services: { peers: { removeFormer: async () => {} } },
+      containers: { others: none, ownRecords: () => none, onOthers, onPublishing },
+      hosts: { peers: none, publish: async () => {} },
+      nameMap: { onMeshQuery: { add: () => {} }, complete: () => {} },
+      address: () => '192.0.2.7',
+      supervisor: { start },
+      log: silentLog,
+      datapath: {
+        ...kernel.datapath,
+        enforcement: { onMeshDisplaced: new Listeners() },
+        overlay: { add, remove: (address) => void this.remotes.delete(address) },
+        ipcache: { sources: { host: [], nodes: [] }, identityOf: () => 0, requireSpaceForNamed: () => {} },
+      },
+    });
+  }
+
+  /** With `isSecond`, the tasks that repeat each second are due too. */
+  async runTasks(isSecond = false): Promise<void> {
+    for (const task of this.tasks)
+      if (isSecond && !/^(listen|follow|repair)/.test(task.name)) this.due.add(task);
+    for (const task of this.due) {
+      this.due.delete(task);
+      await task.run(new AbortController().signal, () => {});
+    }
+  }
+}
+
+/** Starts a mesh that listens on a free port of the loopback interface, and dials nobody. */
+async function startMesh(context: TestContext) {
+  const [kernel, host, folder] = [
+    new FakeKernel(context),
+    new Host(),
+    mkdtempSync(join(tmpdir(), 'weir-mesh-')),
+  ];
+  const store = await openEmbeddedStore({ file: join(folder, 'store'), log: silentLog });
+  const listen = Reflect.get(Server.prototype, 'listen') as (port: number, address: string) => Server;
+  const listening = context.mock.method(Server.prototype, 'listen', function (this: Server) {
+    return listen.call(this, 0, '127.0.0.1');
+  });
+  context.mock.method(Dialer.prototype, 'run', () => {});
+  const cluster = sketchOf<MeshOptions['cluster']>({
+    ...{ node: 'here', urls: [], journals: folder, nodes: { isKnown: true } },
+    store: { probe: async () => {}, roundTripMs: 0 },
+  });
+  const restore = () => Mesh.restore({ ...host.options(kernel), cluster, store, folder });
+  const agent = { mesh: await restore() };
+  context.after(async () => {
+    await agent.mesh.close();
+    await store.close();
+    rmSync(folder, { recursive: true });
+  });
+  agent.mesh.serve();
+  await host.runTasks();
+  const { port } = (listening.mock.calls[0]!.this as Server).address() as AddressInfo;
+  const call = (caller: Caller, secret: string) => dial({ address: '127.0.0.1', port }, caller, secret);
+  return { kernel, host, agent, restore, call };
+}
+
+/** Plays a host of `us` with one container, and waits until that is known. */
+async function connectUs({ call, agent, host }: Awaited<ReturnType<typeof startMesh>>): Promise<Session> {
+  const session = new Session((await call({ kind: 'peer', name: 'us' }, US.secret)) as Link, {
+    beat: () => ({ node: 'one' }),
+    snapshot: () => [[`${HOST}one`, HOST_RECORD], added(2)],
+    ...{ onBeat: () => {}, onDelivery: () => {}, onFarewell: async () => {} },
+  });
+  await until('the records arrive', () => agent.mesh.states()[0]?.containers === 1);
+  await host.runTasks();
+  return session;
+}
+
+test('a link needs the secret of its own cluster or token, and only that of a token reaches the joining', async (context) => {
+  const { agent, call } = await startMesh(context);
+  const joined: Link[] = [];
+  assert.equal(await call({ kind: 'token', name: 'us' }, US.secret), 'rejected');
+  agent.mesh.joining = {
+    secretOf: () => 'of the token',
+    accept: async (_, link) => void joined.push(link),
+  };
+  assert.equal(await call({ kind: 'peer', name: 'us' }, 'of the token'), 'rejected');
+  assert.equal(await call({ kind: 'peer', name: 'asia' }, US.secret), 'rejected');
+  const link = await call({ kind: 'token', name: 'us' }, 'of the token');
+  await until('the caller is served', () => joined.length > 0);
+  assert.ok(link instanceof Link);
+  for (const each of [link, ...joined]) each.close();
+});
+
+test('the containers of a cluster get a path, and outlast a restart of the agent', async (context) => {
+  const started = await startMesh(context);
+  const { kernel, host, agent, restore } = started;
+  const session = await connectUs(started);
+  assert.deepEqual([[...host.remotes], kernel.peers.at(-1)?.size], [[addressOf(2)], 1]);
+  for (let second = 0; second < 2; second++) await host.runTasks(true);
+  assert.deepEqual(
+    agent.mesh.states().map(({ state, faults }) => [state, faults]),
+    [['connected', []]],
+  );
+  await agent.mesh.close();
+  await session.ended;
+  assert.equal(host.tasks.size, 0);
+  kernel.peers.length = 0;
+  agent.mesh = await restore();
+  assert.deepEqual([[...agent.mesh.view.containers.keys()], kernel.peers.at(-1)?.size], [[addressOf(2)], 1]);
+});
+
+test('a container that has found no room is a fault, until it is tried again', async (context) => {
+  const started = await startMesh(context);
+  const { host, agent } = started;
+  host.isFull = true;
+  await connectUs(started);
+  assert.match(JSON.stringify(agent.mesh.states()[0]?.faults), /the map is full/);
+  host.isFull = false;
+  await host.runTasks(true);
+  assert.equal(host.remotes.size, 1);
+});
+
+for (const change of [{ secret: 'new' }, { index: 4 }, { cidr: '10.9.0.0/16' }, undefined])
+  test(`the connection with a cluster ends with ${change ? `its ${Object.keys(change).join()}` : 'it'}, but not with its addresses`, async (context) => {
+    const started = await startMesh(context);
+    const { kernel, host, agent } = started;
+    const session = await connectUs(started);
+    const remotesWith = async (peer: MeshPeer | undefined): Promise<number> => {
+      host.peers.clear();
+      if (peer) host.peers.set('us', peer);
+      host.onSettings.emit();
+      await host.runTasks();
+      return host.remotes.size;
+    };
+    assert.equal(await remotesWith({ ...US, addresses: ['192.0.2.9'] }), 1);
+    // With another index, the local copy still holds, and its containers get new identities.
+    assert.equal(await remotesWith(change && { ...US, ...change }), change?.index ? 1 : 0);
+    await session.ended;
+    assert.deepEqual([agent.mesh.states().length, kernel.ifindex], change ? [1, 7] : [0, 0]);
+  });

@@ -1,0 +1,122 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { type api, KeyedLock, silentLog } from '../../../base/core/index.ts';
+import { sketchOf } from '../../../base/core/sketch.test-support.ts';
+// past the index: the commands open etcd themselves, so the test replaces the methods of its clients.
+import { EtcdStore } from '../../../base/kvstore/etcd/etcd-store.ts';
+import { EtcdMembership } from '../../../base/kvstore/etcd/membership.ts';
+import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
+import { createAuthority } from '../../../cluster/certificates/authority.ts';
+import { decodeToken, keyPrefix } from '../../../cluster/index.ts';
+import { PENDING_KEY } from '../../../network/index.ts';
+import { ClusterCommands } from './commands.ts';
+import type { Sources } from './sources.ts';
+
+const authority = await createAuthority('shop');
+const URLS = ['https://etcd.invalid:2379'];
+const BACKUP: api.ClusterBackup = {
+  version: 1,
+  cluster: 'shop',
+  entries: [{ key: 'policy/rules', value: 'saved' }],
+};
+
+/** Returns a host without a cluster, whose etcd is `shared`. */
+function newHost(context: TestContext, change: object = {}) {
+  const [shared, steps] = [memoryStore(), [] as string[]];
+  const world = { refusal: undefined as string | undefined, failure: undefined as string | undefined };
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  const methods = { ...shared, probe: async () => {}, close: async () => void steps.push('close') };
+  for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(EtcdStore.prototype)))
+    if (typeof value === 'function' && name !== 'constructor')
+      context.mock.method(
+        EtcdStore.prototype,
+        name as 'get',
+        methods[name as 'get'] ?? (() => assert.fail(name)),
+      );
+  const managed = {
+    commands: new KeyedLock(),
+    ownPair: () => ({ ...authority, authority: authority.certificate }),
+    init: async (cluster: string) => {
+      Object.assign(managed, { membership: { cluster, address: '192.0.2.1', urls: URLS } });
+      return authority;
+    },
+    leave: async () => void steps.push('leave'),
+  };
+  const sources = sketchOf<Sources>({
+    managed,
+    config: { nodeName: 'a', nodeAddress: '192.0.2.1', clusterName: 'weir' },
+    datapath: { hosts: { interfaceOf: () => ({ name: 'eth0' }) } },
+    store: memoryStore(),
+    log: silentLog,
+    restart: () => void steps.push('restart'),
+    policy: {
+      initialize: async (store) =>
+        void steps.push(`policy ${String((await store.get('policy/rules'))?.value)}`),
+    },
+    membershipHooks: {
+      guards: [{}, { checkRestore: () => assert.ok(!world.refusal, world.refusal) }],
+      data: [{ share: async () => (assert.ok(!world.failure, world.failure), void steps.push('share')) }],
+    },
+    ...change,
+  });
+  const stepsSoFar = (): string[] => (context.mock.timers.tick(1_000), steps);
+  return { commands: new ClusterCommands(sources), world, shared, stepsSoFar };
+}
+
+test("a restore creates the backup's cluster, with its entries before this host's own, and restarts the agent", async (context) => {
+  const { commands, shared, stepsSoFar } = newHost(context);
+  const { token } = await commands.init({ backup: BACKUP });
+  assert.equal(decodeToken(token).cluster, 'shop');
+  assert.deepEqual(stepsSoFar(), ['policy saved', 'share', 'close', 'restart']);
+  assert.ok((await shared.list('')).some(({ value }) => JSON.stringify(value).includes('"name":"a"')));
+});
+
+test('a restore that would lock the user out needs force, and a new cluster does not', async (context) => {
+  const { commands, world, stepsSoFar } = newHost(context);
+  world.refusal = 'it would end SSH';
+  await assert.rejects(commands.init({ backup: BACKUP }), /it would end SSH/);
+  assert.deepEqual(stepsSoFar(), []);
+  await commands.init({ backup: BACKUP, force: true });
+  assert.equal(decodeToken((await commands.init({})).token).cluster, 'weir');
+});
+
+test('a restore that fails leaves no cluster behind', async (context) => {
+  const { commands, world, stepsSoFar } = newHost(context);
+  world.failure = 'the disk is full';
+  await assert.rejects(commands.init({ backup: BACKUP }), /the disk is full/);
+  assert.deepEqual(stepsSoFar(), ['policy saved', 'leave', 'close']);
+});
+
+test('a host in a cluster refuses a restore, and an init with another name or address', async (context) => {
+  const membership = { cluster: 'weir', address: '192.0.2.1' };
+  const { commands } = newHost(context, {
+    cluster: { name: 'weir' },
+    managed: { commands: new KeyedLock(), membership },
+  });
+  await assert.rejects(commands.init({ backup: BACKUP }), { code: 'CLUSTER_EXISTS', hint: /--replace-all/ });
+  await assert.rejects(commands.init({ address: '192.0.2.2' }), {
+    code: 'CLUSTER_EXISTS',
+    hint: /^leave it/,
+  });
+  membership.cluster = 'shop';
+  await assert.rejects(commands.init({}), { code: 'CLUSTER_EXISTS' });
+});
+
+test('a backup has the configuration, but no secrets and no pending rollback', async (context) => {
+  const access = { cluster: 'shop', urls: ['http://etcd.invalid:2379'] };
+  const kept = ['mesh/self', 'networks/a', 'policy/rules'];
+  const keys = [...kept, PENDING_KEY, 'mesh/peers/us', 'mesh/tokens/a', 'trust/authority', 'nodes/a'];
+  context.mock.method(EtcdMembership.prototype, 'copy', async (prefix: string) =>
+    keys
+      .map((key) => ({ key: keyPrefix(access) + key, value: 1 }))
+      .filter(({ key }) => key.startsWith(prefix)),
+  );
+  const { cluster, entries } = await newHost(context, {
+    cluster: { name: 'shop', access },
+  }).commands.backUp();
+  assert.deepEqual([cluster, entries.map(({ key }) => key)], ['shop', kept]);
+});
+
+test('a host without a managed cluster cannot recover one', async (context) => {
+  await assert.rejects(newHost(context).commands.recover({}), { code: 'CLUSTER_NOT_MANAGED' });
+});

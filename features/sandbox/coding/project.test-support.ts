@@ -1,0 +1,109 @@
+/** A user's clone with real git, and a `docker` that runs each command directly in the folder that it would mount. */
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import type { TestContext } from 'node:test';
+import type { Command } from 'commander';
+import { type Client, CommandError, type Context, type Io } from '../../../base/command/index.ts';
+import { sketchOf } from '../../../base/core/sketch.test-support.ts';
+import { SavedSandbox } from './saved.ts';
+import { type StartRequest, startSandbox } from './start.ts';
+
+const DOCKER = `#!/bin/sh
+echo "$1" >>"$HOME/docker.log"
+case $1 in ps) cat "$HOME/running"; exit ;; images) echo present; exit ;; run) ;; *) cat >/dev/null; exit ;; esac
+while [ "\${1#weir-sandbox-}" = "$1" ]; do
+  case $1 in type=bind,*/clone,*) clone=\${1#*source=} ;; esac
+  shift
+done
+shift; cd "\${clone%,*}"
+if [ "$1" = git ]; then exec git "$2" .; else exec "$@"; fi`;
+const GIT_SETTINGS =
+  '[user]\nname = A\nemail = a@example.com\n[init]\ndefaultBranch = main\ntemplateDir =\n[maintenance]\nauto = false\n[core]\nfsync = none\n';
+
+interface Plan {
+  secrets?: string[];
+}
+
+export class Project {
+  readonly home = realpathSync(mkdtempSync(join(tmpdir(), 'weir-coding-')));
+  readonly folder = join(this.home, 'shop');
+  readonly saved: SavedSandbox;
+  /** The site of each secret that the host has. */
+  readonly secrets: Record<string, string> = {};
+  readonly agent = { isRunning: false, hasImage: true };
+  /** What the user types; without it, there is no terminal. */
+  typed: string | undefined;
+  #printed = '';
+  readonly io = sketchOf<Io>({
+    out: (text) => void (this.#printed += text),
+    err: (text) => void (this.#printed += text),
+    env: {},
+    interrupted: new AbortController().signal as never,
+    openStdin: () =>
+      Object.assign(Readable.from([this.typed ?? '']), { isTTY: this.typed !== undefined }) as never,
+  });
+
+  constructor(context: TestContext) {
+    const before = { ...process.env };
+    context.after(() => {
+      for (const name of Object.keys(process.env)) delete process.env[name];
+      Object.assign(process.env, before);
+      rmSync(this.home, { recursive: true });
+    });
+    for (const name of Object.keys(before)) if (/^(SUDO_|XDG_|GIT_)/.test(name)) delete process.env[name];
+    Object.assign(process.env, {
+      HOME: this.home,
+      PATH: `${this.home}:${before['PATH']}`,
+      GIT_CONFIG_NOSYSTEM: '1',
+    });
+    writeFileSync(join(this.home, 'docker'), DOCKER, { mode: 0o755 });
+    writeFileSync(join(this.home, '.gitconfig'), GIT_SETTINGS);
+    for (const name of ['running', 'docker.log']) writeFileSync(join(this.home, name), '');
+    mkdirSync(this.folder);
+    this.saved = SavedSandbox.of(this.folder);
+    this.user('git init -q; echo a >file; git add file; git commit -qm first');
+  }
+
+  /** Runs a script in the user's clone. */
+  user(script: string, cwd = this.folder): string {
+    return execFileSync('sh', ['-ec', script], { cwd, encoding: 'utf8' }).trim();
+  }
+
+  /** Runs a script in the private clone. */
+  inside(script: string): string {
+    return this.user(script, this.saved.file('clone'));
+  }
+
+  /** Returns what was printed since the last call. */
+  printed(): string {
+    const text = this.#printed;
+    this.#printed = '';
+    return text;
+  }
+
+  dockerCommands(): string[] {
+    return readFileSync(join(this.home, 'docker.log'), 'utf8').match(/.+/g) ?? [];
+  }
+
+  /** Prepares the sandbox as `weir sandbox shell --yes --print` does, and returns what that prints. */
+  async start(change: { [Key in keyof StartRequest]?: StartRequest[Key] | undefined } = {}): Promise<string> {
+    const client = { call: async (name: string, { body }: { body: Plan }) => this.#answer(name, body) };
+    const context = { io: this.io, client: () => client as unknown as Client } as unknown as Context;
+    const request = { agent: 'shell', words: [], folder: this.folder, yes: true, print: true, ...change };
+    this.printed();
+    await startSandbox(context, sketchOf<Command>({}), request as StartRequest);
+    return this.printed();
+  }
+
+  #answer(operation: string, body: Plan | undefined): object {
+    if (operation === 'getAllows' && !this.agent.isRunning) throw new CommandError('no such container');
+    const secretNames = (body?.secrets ?? []).map((name) => {
+      if (name in this.secrets) return this.secrets[name];
+      throw new CommandError(`no secret ${name}`, { code: 'SECRET_NOT_FOUND' });
+    });
+    return { secretNames, hasImage: this.agent.hasImage };
+  }
+}
