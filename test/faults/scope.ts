@@ -1,4 +1,4 @@
-/** The code into which scripts/mutate puts faults: what decides verdicts, holds keys or stores data. */
+/** The code into which scripts/mutate puts faults: what decides verdicts, holds keys, checks logins or stores data. */
 
 /** Each entry is a file, or a folder with all below it. */
 export const SCOPE = {
