@@ -37,7 +37,7 @@ function hostWith(containers: api.ListedContainer[], others: string[] = []) {
     ps: { list, listHere: list },
     policyLabels: { follow: async () => void steps.push('follow') },
     formerNames: {
-      update: async (all = []) => void steps.push(`remember ${all.map(({ id }) => id).join()}`),
+      update: async (all) => void steps.push(`remember ${all.map(({ id }) => id).join()}`),
     },
     audited: (_call, _event, change) => change(),
     questions: {
@@ -72,7 +72,7 @@ test('a dead host keeps only the cuts of its own containers from being confirmed
 });
 
 test('the status names a cut container that is open, and neither one in an unknown state nor one without a cut', async () => {
-  const bridged = listed('web', 'open', { advice: BRIDGES_OFF });
+  const bridged = listed('web', 'open', { advice: [BRIDGES_OFF] });
   const { cuts } = hostWith([
     bridged,
     listed('restarting', 'unknown', { isOnWeir: false }),
@@ -97,7 +97,7 @@ test('a refused cut says what would work, and a container behind the gate of a b
   const outside = (name: string, change: object) => listed(name, 'open', { isOnWeir: false, ...change });
   const { cuts } = hostWith([
     outside('guest', { networkOf: 'web' }),
-    outside('bridged', { advice: BRIDGES_OFF }),
+    outside('bridged', { advice: [BRIDGES_OFF] }),
     outside('plain', {}),
     outside('waiting', { cutOff: 'a bad label' }),
   ]);

@@ -33,7 +33,7 @@ function ownCluster() {
           ['works', { address: '10.0.0.2', mesh: { ...FACTS, address: '192.0.2.2' } }],
           ['stopped', { address: '10.0.0.3', mesh: { ...FACTS, address: '192.0.2.3' } }],
           ['old', { address: '10.0.0.4' }],
-        ]) as never,
+        ]),
       },
     }),
   );

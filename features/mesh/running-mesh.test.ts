@@ -42,7 +42,7 @@ class Host {
       new Map() as never,
     ];
     return sketchOf<MeshOptions>({
-      settings: { self: { name: 'eu' }, peers: this.peers as never, onChange: this.onSettings },
+      settings: { self: { name: 'eu' }, peers: this.peers, onChange: this.onSettings },
       networks: { list: () => [], onChange: new Listeners() },
       policyLabels: { onNames: new Listeners(), hasName: () => false },
       services: { peers: { removeFormer: async () => {} } },
@@ -53,7 +53,9 @@ class Host {
       supervisor: { start },
       log: silentLog,
       datapath: {
-        ...kernel.datapath,
+        uplinks: kernel.datapath.uplinks,
+        hosts: kernel.datapath.hosts,
+        object: kernel.datapath.object,
         enforcement: { onMeshDisplaced: new Listeners() },
         overlay: { add, remove: (address) => void this.remotes.delete(address) },
         ipcache: { sources: { host: [], nodes: [] }, identityOf: () => 0, requireSpaceForNamed: () => {} },

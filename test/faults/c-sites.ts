@@ -61,7 +61,7 @@ class CFile {
   /** Returns the sites of a condition and of its operands. A fault of an operand implies one direction of the whole. */
   sitesOf(span: Span, { toTrue, toFalse }: Directions): Site[] {
     const question = this.find(['?'], span);
-    if (question < span.end) return this.sitesOf(this.split(span, '?')[0]!, { toTrue: true, toFalse: true });
+    if (question < span.end) return this.sitesOfChoice(span, question);
     for (const operator of ['||', '&&']) {
       const operands = this.split(span, operator);
       if (operands.length === 1) continue;
@@ -77,6 +77,12 @@ class CFile {
     const inner = this.spanFrom(span.start + (open?.length ?? 0));
     const isGroup = open !== undefined && inner.end === span.end - 1;
     return isGroup ? [...own, ...this.sitesOf(inner, { toTrue: false, toFalse: false })] : own;
+  }
+
+  /** In `a ?: b`, the condition is also the value, which a probe would turn into 0 or 1. So it gets none. */
+  sitesOfChoice(span: Span, question: number): Site[] {
+    if (this.code[question + 1] === ':') return [];
+    return this.sitesOf(this.split(span, '?')[0]!, { toTrue: true, toFalse: true });
   }
 
   /** Returns the offsets at which the matches of a pattern end. */

@@ -78,3 +78,7 @@ static int check(struct context *context, int port)
     /\|\| P\(2, \(\(P\(4, \(rule->low > port\)\) && P\(6, \(is_tcp\(context\)\)\)\)\)\)\)\n/,
   );
 });
+
+test('a condition in C that is also the value gets no probe, which would replace that value', () => {
+  assert.deepEqual(findCSites('{\n\trule = lookup(first) ?: lookup(second);\n}'), []);
+});

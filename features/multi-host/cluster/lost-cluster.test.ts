@@ -45,7 +45,7 @@ function hostAmong(context: TestContext, names: string[]) {
       store: { roundTripMs: 0, probe: async () => assert.ok(world.hasEtcd) },
     },
     hosts: {
-      peers: new Map(names.map((name) => [name, { address: name }])) as never,
+      peers: new Map(names.map((name) => [name, { address: name }])),
       health: { inOtherCluster: new Set() as never, isUnreachable: () => world.isUnreachable },
     },
   });

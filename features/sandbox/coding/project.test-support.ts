@@ -41,9 +41,8 @@ export class Project {
     out: (text) => void (this.#printed += text),
     err: (text) => void (this.#printed += text),
     env: {},
-    interrupted: new AbortController().signal as never,
-    openStdin: () =>
-      Object.assign(Readable.from([this.typed ?? '']), { isTTY: this.typed !== undefined }) as never,
+    interrupted: new AbortController().signal,
+    openStdin: () => Object.assign(Readable.from([this.typed ?? '']), { isTTY: this.typed !== undefined }),
   });
 
   constructor(context: TestContext) {

@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { KeyedLock, monotonicClock, silentLog } from '../../../base/core/index.ts';
+import { sketchOf } from '../../../base/core/sketch.test-support.ts';
+import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
+import { TEMPORARY } from '../../../cluster/index.ts';
+import { ClusterCommands } from './commands.ts';
+import type { Sources } from './sources.ts';
+
+const CLAIMS = ['10.210.0.0/26', '10.210.0.64/26', '10.210.0.128/26', 'block 1'];
+
+/** Returns the host `a` of a cluster, which runs no etcd. The step `failing` throws. */
+function member(context: TestContext, failing?: string) {
+  const [steps, store] = [[] as string[], memoryStore()];
+  let now = 0;
+  context.mock.method(monotonicClock, 'now', () => (now += 3_600_000));
+  const step = (name: string) => (): never => {
+    assert.ok(name !== failing, `${name} has failed`);
+    return void steps.push(name) as never;
+  };
+  const records = (name: string) => ({ withdraw: step(name), resume: step(`resume ${name}`) });
+  const sources = sketchOf<Sources>({
+    config: { nodeName: 'a', nodeAddress: '192.0.2.2' },
+    datapath: { uplinks: { current: [] } },
+    log: silentLog,
+    managed: { commands: new KeyedLock(), membership: { cluster: 'weir' }, leave: step('leave') },
+    membershipHooks: { guards: [{}, { checkLeave: step('guard') }] },
+    containers: { ...records('containers'), own: { addresses: () => [{ address: '10.210.0.2' }] } },
+    services: { list: () => [{ addresses: ['10.210.0.70'] }] },
+    hosts: records('hosts'),
+    cluster: {
+      store,
+      nodes: { ...records('nodes'), requireUnique: async () => {} },
+      claims: {
+        resume: step('resume claims'),
+        releaseAll: async (isUnused) => step(CLAIMS.filter((part) => isUnused?.(part)).join())(),
+      },
+    },
+  });
+  return { commands: new ClusterCommands(sources), managed: sources.managed, store, steps };
+}
+
+test('a host that leaves withdraws its records, and keeps only the slices with its addresses', async (context) => {
+  const { commands, store, steps } = member(context);
+  await store.put(`${TEMPORARY}a`, {});
+  assert.deepEqual(await commands.leave({ force: false }), { name: 'weir' });
+  assert.deepEqual(steps, ['guard', 'containers', 'hosts', '10.210.0.128/26,block 1', 'nodes', 'leave']);
+  assert.deepEqual(await store.list(TEMPORARY), []);
+});
+
+test('a host that cannot withdraw stays and publishes its records again, unless it is forced', async (context) => {
+  const { commands, managed, steps } = member(context, 'hosts');
+  await assert.rejects(commands.leave({ force: false }), /hosts has failed/);
+  const resumed = ['containers', 'hosts', 'claims', 'nodes'].map((name) => `resume ${name}`);
+  assert.deepEqual([steps.splice(0), managed.isLeaving], [['guard', 'containers', ...resumed], false]);
+  await commands.leave({ force: true });
+  assert.deepEqual(steps, ['containers', '10.210.0.128/26,block 1', 'nodes', 'leave']);
+});
+
+test('a host does not evict itself', async (context) => {
+  await assert.rejects(member(context).commands.evict('a'), { code: 'NODE_IS_LOCAL' });
+});
