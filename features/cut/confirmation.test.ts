@@ -37,7 +37,7 @@ function hostWith(containers: api.ListedContainer[], others: string[] = []) {
     ps: { list, listHere: list },
     policyLabels: { follow: async () => void steps.push('follow') },
     formerNames: {
-      update: async (all) => void steps.push(`remember ${all.map(({ id }) => id).join()}`),
+      update: async (all) => void steps.push(`remember ${all?.map(({ id }) => id).join()}`),
     },
     audited: (_call, _event, change) => change(),
     questions: {
