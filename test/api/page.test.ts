@@ -41,7 +41,10 @@ test('the page does not listen without a password, and a busy port is a line of 
     state: 'warning',
     message: 'the page is not served: it needs a login (run weir ui password)',
   });
-  assert.match((await host.weir('ui password', 'short\n')).err, /must have at least 12 characters\n$/);
+  assert.match(
+    (await host.weir('ui password', 'short\n')).err,
+    /must have at least 12 characters \[weir help PASSWORD_REFUSED]\n$/,
+  );
   await assert.rejects(page(''), { code: 'ECONNREFUSED' });
   const other = createServer().listen(host.port, '127.0.0.1');
   await once(other, 'listening');

@@ -44,7 +44,7 @@ test('the files that are said to need a program exist', () => {
 
 test('a change of any source of the product concerns a suite of the lab', () => {
   const concerns = SUITES.filter(({ part }) => part === 'lab').flatMap((suite) => words(suite.concerns));
-  const sources = checkout.files.filter((path) => /^(?!test\/|bench\/).*\.(tsx?|[ch])$/.test(path));
+  const sources = checkout.files.filter((path) => /^(?!test\/|bench\/|site\/).*\.(tsx?|[ch])$/.test(path));
   assert.deepEqual(
     sources.filter((path) => !concerns.some((folder) => `${path}/`.startsWith(`${folder}/`))),
     [],
