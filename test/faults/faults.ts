@@ -14,13 +14,13 @@ export interface Source {
   isC: boolean;
   /** The C file, or the compiled module. */
   text: string;
-  /** Each has the number of its first slot, which is unique in the checkout. */
-  sites: (Site & { slot: number })[];
+  /** Each has the number of its first outcome, which is unique in the checkout. */
+  sites: (Site & { outcome: number })[];
 }
 
 export interface Fault {
   source: Source;
-  slot: number;
+  outcome: number;
   /** Identifies the fault within its source, also after other lines have changed. */
   key: string;
   line: number;
@@ -29,7 +29,7 @@ export interface Fault {
 }
 
 export function findSources(checkout: Checkout): Source[] {
-  let slots = 0;
+  let count = 0;
   // The C files come first, so that their compiled probes stay valid when TypeScript changes.
   const paths = checkout.files
     .filter(isInScope)
@@ -39,7 +39,7 @@ export function findSources(checkout: Checkout): Source[] {
     const text = readFileSync(join(checkout.root, isC ? path : compiledPath(path)), 'utf8');
     const sites = (isC ? findCSites : findJavaScriptSites)(text).map((site) => ({
       ...site,
-      slot: 2 * slots++,
+      outcome: 2 * count++,
     }));
     return { path, isC, text, sites };
   });
@@ -60,7 +60,7 @@ function lineFinder(root: string, { path, isC, text }: Source): (offset: number)
 export function faultsOf(root: string, source: Source): Fault[] {
   const lineAt = lineFinder(root, source);
   const seen = new Map<string, number>();
-  return source.sites.flatMap(({ start, end, faults, slot }) =>
+  return source.sites.flatMap(({ start, end, faults, outcome }) =>
     faults.flatMap((effect, side) => {
       if (effect === undefined) return [];
       const code = source.text.slice(start, end).replace(/\s+/g, ' ');
@@ -70,7 +70,7 @@ export function faultsOf(root: string, source: Source): Fault[] {
       return [
         {
           source,
-          slot: slot + side,
+          outcome: outcome + side,
           key: digest(code, effect, `${occurrence}`),
           line: lineAt(start),
           change,

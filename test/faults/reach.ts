@@ -93,14 +93,16 @@ export class ReachRecords {
     });
   }
 
-  #store(test: TestFile, { slots, ...trial }: Recording): void {
-    // The other slot of a site shows that the test has entered the source, too.
+  #store(test: TestFile, { outcomes, ...trial }: Recording): void {
+    // The other outcome of a site shows that the test has entered the source, too.
     const entered = new Set(
-      this.#faults.filter(({ slot }) => slots.has(slot) || slots.has(slot ^ 1)).map(({ source }) => source),
+      this.#faults
+        .filter(({ outcome }) => outcomes.has(outcome) || outcomes.has(outcome ^ 1))
+        .map(({ source }) => source),
     );
     const reach: Reach = { ...trial, sources: {} };
-    for (const { source, slot, key } of this.#faults)
-      if (entered.has(source)) (reach.sources[source.path] ??= {})[key] = slots.has(slot) ? 1 : 0;
+    for (const { source, outcome, key } of this.#faults)
+      if (entered.has(source)) (reach.sources[source.path] ??= {})[key] = outcomes.has(outcome) ? 1 : 0;
     const file = this.#fileOf(test);
     this.#known.set(test, { reach, file });
     mkdirSync(dirname(file), { recursive: true });

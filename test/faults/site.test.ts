@@ -5,8 +5,8 @@ import { findCSites } from './c-sites.ts';
 import { findJavaScriptSites } from './javascript-sites.ts';
 import { instrument, type Site } from './site.ts';
 
-const numbered = (sites: Site[]): (Site & { slot: number })[] =>
-  sites.map((site, at) => ({ ...site, slot: 2 * at }));
+const numbered = (sites: Site[]): (Site & { outcome: number })[] =>
+  sites.map((site, at) => ({ ...site, outcome: 2 * at }));
 const describeFaults = (text: string, sites: Site[]): string[] =>
   sites.flatMap(({ start, end, faults }) =>
     faults.filter(Boolean).map((fault) => `${text.slice(start, end)}: ${fault}`),
@@ -27,11 +27,11 @@ test('each fault in JavaScript has the effect that its description states, and t
       probe: (first: number, value: unknown) => (first + (value ? 1 : 0) === active ? !value : value),
     });
   assert.equal(resultWith(-1), 'refused');
-  const changed = sites.flatMap(({ start, end, faults, slot }) =>
+  const changed = sites.flatMap(({ start, end, faults, outcome }) =>
     faults.flatMap((fault, side) =>
-      fault === undefined || resultWith(slot + side) === 'refused'
+      fault === undefined || resultWith(outcome + side) === 'refused'
         ? []
-        : [`${code.slice(start, end)}: ${fault}: ${String(resultWith(slot + side))}`],
+        : [`${code.slice(start, end)}: ${fault}: ${String(resultWith(outcome + side))}`],
     ),
   );
   assert.deepEqual(changed, [

@@ -1,7 +1,7 @@
 /**
  * warm-main FILE PROBE: runs one file of unit tests again and again in this process, each time with another fault. That takes
  * milliseconds instead of a second, because the product is loaded once, and only the tests that reach the fault run. It reads
- * a slot from each line of standard input, and answers on descriptor 3 with a `WarmAnswer`.
+ * an outcome from each line of standard input, and answers on descriptor 3 with a `WarmAnswer`.
  *
  * An earlier fault can leave state behind, and a test can depend on one that is left out. So after each failure the same tests
  * run without the fault. If they fail again, or if they have not reached the fault, a process of its own has to decide.
@@ -17,8 +17,8 @@ import { replaceTestModule, round } from './warm-test.ts';
 /** The title of the test that has failed, "" if none has, or null if a process of its own has to decide. */
 export type WarmAnswer = string | null;
 
-/** Which tests reach a slot, and how often it is reached in all. */
-interface SlotReach {
+/** Which tests reach an outcome, and how often it is reached in all. */
+interface OutcomeReach {
   tests: number[];
   count: number;
 }
@@ -36,12 +36,12 @@ async function runTests(isWanted: (index: number) => boolean): Promise<string | 
   return ended;
 }
 
-/** Returns the reach of each slot, by its number. */
-async function record(): Promise<SlotReach[]> {
+/** Returns the reach of each outcome, by its number. */
+async function record(): Promise<OutcomeReach[]> {
   // Arrays, because some tests count the lookups in maps and sets.
-  const reach: SlotReach[] = [];
-  control.onSlot = (slot) => {
-    const entry = (reach[slot] ??= { tests: [], count: 0 });
+  const reach: OutcomeReach[] = [];
+  control.onOutcome = (outcome) => {
+    const entry = (reach[outcome] ??= { tests: [], count: 0 });
     const test = round.running ?? OUTSIDE;
     if (entry.tests.at(-1) !== test) entry.tests.push(test);
     entry.count++;
@@ -49,17 +49,17 @@ async function record(): Promise<SlotReach[]> {
   return (await runTests(() => true)) === undefined ? reach : [];
 }
 
-async function tryFault(slot: number, { tests, count: usualCount }: SlotReach): Promise<WarmAnswer> {
+async function tryFault(outcome: number, { tests, count: usualCount }: OutcomeReach): Promise<WarmAnswer> {
   let count = 0;
-  control.onSlot = (each) => {
-    if (each === slot && ++count > 10_000 + 100 * usualCount)
+  control.onOutcome = (each) => {
+    if (each === outcome && ++count > 10_000 + 100 * usualCount)
       throw new Error('the fault makes a loop endless');
   };
   const isWanted = (index: number): boolean => tests.includes(index) || tests.includes(OUTSIDE);
-  control.active = slot;
+  control.active = outcome;
   const failure = await runTests(isWanted);
   control.active = -1;
-  control.onSlot = undefined;
+  control.onOutcome = undefined;
   if (failure === undefined) return count > 0 ? '' : null;
   const last = round.last;
   if ((await runTests((index) => isWanted(index) && index <= last)) === undefined) return failure;

@@ -22,13 +22,13 @@ export class WarmProcess {
     return this.#hasEnded;
   }
 
-  async tryFault(slot: number, limitSeconds: number): Promise<WarmAnswer> {
+  async tryFault(outcome: number, limitSeconds: number): Promise<WarmAnswer> {
     let isOverdue = false;
     const timer = setTimeout(() => {
       isOverdue = true;
       this.stop();
     }, limitSeconds * 1000);
-    this.#child.stdin?.write(`${slot}\n`);
+    this.#child.stdin?.write(`${outcome}\n`);
     const { value } = await this.#answers.next();
     clearTimeout(timer);
     if (value !== undefined) return JSON.parse(value) as WarmAnswer;

@@ -28,7 +28,7 @@ import {
   PROBE,
   type ProbeFiles,
   RECORDING_C_PROBE,
-  takeSlots,
+  takeOutcomes,
 } from './probes.ts';
 import { instrument } from './site.ts';
 import type { WarmAnswer } from './warm-main.ts';
@@ -60,7 +60,7 @@ export interface Trial {
 }
 
 export interface Recording extends Trial {
-  slots: Set<number>;
+  outcomes: Set<number>;
 }
 
 export class Workspace {
@@ -104,7 +104,7 @@ export class Workspace {
     const trial = await this.#run(tests[0]!, args, 1200);
 
     const recordings: Recording[] = [];
-    let slots = new Set<number>();
+    let outcomes = new Set<number>();
     for (const line of readFileSync(reached, 'utf8').split('\n').filter(Boolean)) {
       if (line.startsWith('end ')) {
         const seconds = Number(line.slice('end '.length));
@@ -112,12 +112,12 @@ export class Workspace {
           failure: undefined,
           seconds,
           cpuSeconds: (seconds * trial.cpuSeconds) / trial.seconds,
-          slots,
+          outcomes,
         });
-        slots = new Set();
-      } else slots.add(Number(line));
+        outcomes = new Set();
+      } else outcomes.add(Number(line));
     }
-    return [...recordings, { ...trial, slots: new Set([...slots, ...takeSlots(map)]) }].slice(
+    return [...recordings, { ...trial, outcomes: new Set([...outcomes, ...takeOutcomes(map)]) }].slice(
       0,
       tests.length,
     );
@@ -125,7 +125,7 @@ export class Workspace {
 
   async tryFault(fault: Fault, test: TestFile, limitSeconds: number): Promise<Trial> {
     await this.#compileFor(fault.source.isC ? fault : 'nothing');
-    writeFileSync(this.#files.state, String(fault.slot));
+    writeFileSync(this.#files.state, String(fault.outcome));
     return this.#run(test, [compiledPath(test.path)], limitSeconds);
   }
 
@@ -144,7 +144,7 @@ export class Workspace {
       idle.stop();
       this.#warm.delete(oldest);
     }
-    return warm.tryFault(fault.slot, limitSeconds);
+    return warm.tryFault(fault.outcome, limitSeconds);
   }
 
   async #fill(): Promise<void> {
@@ -162,18 +162,18 @@ export class Workspace {
     for (const name of ['node_modules', 'packaging'])
       symlinkSync(join(this.#root, name), join(this.#copy, name));
 
-    const slotCount = 2 * this.#sources.reduce((sum, { sites }) => sum + sites.length, 0);
+    const outcomeCount = 2 * this.#sources.reduce((sum, { sites }) => sum + sites.length, 0);
     const map = BpfMap.create({
       name: 'reached',
       type: MAP_TYPE.array,
       keySize: 4,
-      valueSize: slotCount,
+      valueSize: outcomeCount,
       maxEntries: 1,
     });
     map.pin(this.#files.map);
     map.close();
     const probe = this.#probe;
-    writeFileSync(probe, javaScriptProbe(this.#files, slotCount));
+    writeFileSync(probe, javaScriptProbe(this.#files, outcomeCount));
     for (const { path, text, sites } of this.#sources.filter(({ isC }) => !isC)) {
       const code = `import { ${PROBE} } from ${JSON.stringify(probe)}; ${instrument(text, sites, PROBE)}`;
       if (sites.length > 0) writeFileSync(join(this.#copy, compiledPath(path)), code);
@@ -187,18 +187,20 @@ export class Workspace {
     this.#objects = purpose;
     const objects = join(this.#copy, 'dist/bpf');
     if (purpose === 'nothing') return copyObjects(join(this.#root, 'dist/bpf'), objects);
-    const texts = this.#sources.flatMap(({ isC, text, sites }) => (isC ? [text, `${sites[0]?.slot}`] : []));
+    const texts = this.#sources.flatMap(({ isC, text, sites }) =>
+      isC ? [text, `${sites[0]?.outcome}`] : [],
+    );
     const kept = join(CACHE, 'faults/objects', digest(RECORDING_C_PROBE, ...texts));
     if (purpose === 'recording' && existsSync(kept)) return copyObjects(kept, objects);
-    const isWanted = (slot: number): boolean =>
-      purpose === 'recording' || slot === purpose.slot - (purpose.slot % 2);
+    const isWanted = (outcome: number): boolean =>
+      purpose === 'recording' || outcome === purpose.outcome - (purpose.outcome % 2);
     const inC = this.#sources.filter(({ isC }) => isC);
     for (const { path, text, sites } of inC) {
-      const wanted = sites.filter(({ slot }) => isWanted(slot));
+      const wanted = sites.filter(({ outcome }) => isWanted(outcome));
       writeFileSync(join(this.#copy, path), instrument(text, wanted, PROBE));
     }
     const header = join(this.#folder, 'probe.h');
-    writeFileSync(header, purpose === 'recording' ? RECORDING_C_PROBE : faultyCProbe(purpose.slot));
+    writeFileSync(header, purpose === 'recording' ? RECORDING_C_PROBE : faultyCProbe(purpose.outcome));
     await execute(join(this.#copy, 'scripts/build.d/compile-bpf'), ['-w', '-include', header]);
     if (purpose === 'recording') {
       const partial = `${kept}.${basename(this.#folder)}`;
