@@ -207,7 +207,8 @@ for (const { family, web, webBack, db, client, host, world, partner, unspecified
       try {
         connect();
         ports.restrict(subject, 'ingress', { peer: PEER_ANY });
-        assertVerdict(ports.carry(web, db, syn), 'DROP_SHARE_FULL');
+        // The reply has left an entry in db's quota, and the clock decides whether a SYN on its ports is a new connection.
+        assertVerdict(ports.carry(web, db, syn.tcp({ sourcePort: 40001 })), 'DROP_SHARE_FULL');
       } finally {
         rig.maps.share.set(2 * web.id, before);
       }
