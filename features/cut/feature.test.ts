@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '../../base/core/index.ts';
+import { mockConnections } from '../../base/kernel/connections.test-support.ts';
 import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 import { PolicyRepository } from '../../network/index.ts';
 import { cutNames } from '../ps/index.ts';
@@ -41,4 +42,43 @@ test('a container that is renamed while it is cut is cut under its new name befo
   await membership.join({ containerId: '1', key: '', containerName: 'b' });
   await membership.join({ containerId: '3', key: 'a', containerName: 'c' });
   assert.deepEqual(steps, ['a: a', 'other: a', 'follow', 'b: a,b', 'follow', 'c: a,b,c']);
+});
+
+test("a cut ends its container's connections in the container, the proxy and the host, and no others", async (context) => {
+  const [container, proxy] = ['/dev/null', '/dev/zero'];
+  const ofOthers = [
+    { namespace: proxy, local: '10.0.0.3 4000', remote: '203.0.113.9 443' },
+    { local: '10.0.0.1 4000', remote: '10.0.0.3 80' },
+  ];
+  const open = mockConnections(context, [
+    { namespace: container, local: '10.0.0.2 4000', remote: '203.0.113.9 443' },
+    { namespace: container, local: 'fd00::2 4000', remote: '2001:db8::9 443' },
+    { namespace: proxy, local: '10.0.0.2 4001', remote: '203.0.113.9 443' },
+    { local: '10.0.0.1 4000', remote: '10.0.0.2 80' },
+    { local: '10.0.0.1 4000', remote: '10.0.1.2 80' },
+    ...ofOthers,
+  ]);
+  const onStarting = { emit: context.mock.fn() };
+  let complete: (cut: object) => Promise<unknown> = () => assert.fail('other hosts cannot ask');
+  await (cutFeature.subsystems as unknown as Definition[])[0]!.open({
+    ...{ onStarting, config: {}, extensions: { remoteContainers: {} }, hasDocker: () => false },
+    questions: { handle: (_: string, answer: typeof complete) => (complete = answer) },
+    endpoints: {
+      list: () => [
+        { containerName: 'a', ipv4: '10.0.0.2', ipv6: 'fd00::2' },
+        { containerName: 'a', ipv4: '10.0.1.2', ipv6: '' },
+        { containerName: 'b', ipv4: '10.0.0.3', ipv6: '' },
+      ],
+      containers: () => [],
+      sandboxOf: (address: string) => (address === '10.0.1.2' ? undefined : 'of a'),
+    },
+    runtime: { namespaceOf: () => container },
+    redirect: { path: proxy },
+    policy: { wait: async () => {} },
+    policyLabels: { follow: async () => {} },
+    ps: { listHere: async () => ({}) },
+    formerNames: { update: async () => {} },
+  });
+  await complete({ names: ['a'], revision: 1 });
+  assert.deepEqual([[...open], onStarting.emit.mock.callCount()], [ofOthers, 1]);
 });

@@ -278,3 +278,12 @@ test('the copy follows changes during a write, and a failing store accumulates n
     [19, 2].map(addressOf),
   );
 });
+
+test('a refused or removed record does not take away the container that another cluster has at its address', async () => {
+  const host = new Host();
+  await host.apply(added(1));
+  host.imported.set(addressOf(99), { ...host.imported.get(addressOf(1))!, cluster: 'eu' });
+  await host.apply(added(99));
+  await host.apply(removed(99));
+  assert.equal(host.imported.get(addressOf(99))?.cluster, 'eu');
+});

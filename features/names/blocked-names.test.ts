@@ -58,3 +58,26 @@ test('lists do not apply to pods', () => {
   assert.equal(names.refuse(queryFor('ads.test'), ENDS), undefined);
   assert.equal(describeResponse(names.filter(chain('shop.test', 'ads.test'), ENDS)), 'shop.test 192.0.2.9');
 });
+
+test('a query for a blocked name gets NXDOMAIN and is reported, unless a container or service has the name', () => {
+  const { names, lists } = open();
+  assert.equal(names.refuse(queryFor('shop.test'), ENDS), undefined);
+  assert.equal(
+    names.refuse(queryFor('ads.test'), ENDS, () => true),
+    undefined,
+  );
+  assert.equal(describeResponse(names.refuse(queryFor('ads.test'), ENDS, () => false)!), 'ads.test NXDOMAIN');
+  assert.deepEqual(lists, ['ads']);
+});
+
+test('without lists nothing is refused, and only the first and the last list are announced', () => {
+  const { names } = open();
+  const seen: boolean[] = [];
+  names.onChange.add(() => void seen.push(names.isActive));
+  names.use(() => 'all');
+  names.use(undefined);
+  assert.equal(names.refuse(queryFor('ads.test'), ENDS), undefined);
+  assert.equal(describeResponse(names.filter(chain('shop.test', 'ads.test'), ENDS)), 'shop.test 192.0.2.9');
+  names.use(() => 'all');
+  assert.deepEqual(seen, [false, true]);
+});

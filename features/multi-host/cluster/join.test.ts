@@ -1,12 +1,58 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { HostError, UserError } from '../../../base/core/index.ts';
+import { test, type TestContext } from 'node:test';
+import { type api, HostError, silentLog, UserError } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
+import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
+import { createAuthority } from '../../../cluster/certificates/authority.ts';
+import { SILENT, TEMPORARY } from '../../../cluster/index.ts';
+import { mockEtcd } from './etcd.test-support.ts';
 import { confirmMembership, joinCluster } from './join.ts';
 import type { Sources } from './sources.ts';
 
 const TOKEN = { cluster: 'shop', hosts: [], authority: 'a', secret: 's' };
 const membership = { cluster: 'shop', address: '192.0.2.2' };
+
+const authority = await createAuthority('shop');
+
+/** Returns the host `b`, which the cluster admits. `world.refusal` is what its guard throws. */
+function newcomer(context: TestContext) {
+  const [shared, local, steps] = [memoryStore(), memoryStore(), [] as string[]];
+  const world = { refusal: undefined as Error | undefined, asked: {} };
+  const step = (name: string) => async (): Promise<undefined> => void steps.push(name);
+  mockEtcd(context, shared, () => void steps.push('close'));
+  const parts = sketchOf<Sources>({
+    config: { nodeName: 'b', nodeAddress: membership.address, join: [], noMdns: 'true' },
+    datapath: { hosts: { interfaceOf: () => ({ name: 'eth0' }) } },
+    store: local,
+    log: silentLog,
+    networks: { list: () => [] },
+    policy: { countReplaced: async () => 3 },
+    membershipHooks: {
+      guards: [{ checkJoin: () => (world.refusal ? Promise.reject(world.refusal) : step('guard')()) }],
+      data: [{ requireJoinable: step('check data'), share: step('share data') }],
+    },
+    managed: {
+      find: async () => ({}),
+      apply: async (_contact, _address, asked = {}) => {
+        world.asked = asked;
+        const temporarySeconds = asked.temporarySeconds || undefined;
+        return {
+          membership: { ...membership, node: 'b', urls: ['https://etcd.invalid:2379'], temporarySeconds },
+          files: { ...authority, authority: authority.certificate },
+        };
+      },
+      enter: step('enter'),
+    },
+  });
+  const join = (request: Partial<api.JoinRequest> & { isReturn?: boolean } = {}, lasting?: object) =>
+    joinCluster(
+      parts,
+      { token: 'kept', skipCheck: true, ...request },
+      { ...TOKEN, ...(lasting && { lasting }) },
+    );
+  const mayReturn = async (): Promise<boolean> => JSON.stringify(await local.list('')).includes('"kept"');
+  return { shared, steps, world, join, mayReturn };
+}
 
 function member(isConnected: boolean, isEvicted: boolean): Sources {
   const managed = { membership, wasEvicted: async () => isEvicted };
@@ -38,4 +84,48 @@ test('only a lasting token makes a join wait for a cluster that does not answer,
   await assert.rejects(attempt(new UserError('JOIN_REFUSED', 'the token is not valid'), {}), {
     code: 'JOIN_REFUSED',
   });
+});
+
+test('a host stores its membership only after its checks and its data, and ends the marks of its former self', async (context) => {
+  const { shared, steps, join } = newcomer(context);
+  for (const prefix of [TEMPORARY, SILENT]) await shared.put(`${prefix}b`, {});
+  assert.deepEqual(await join(), { name: 'shop', address: '192.0.2.2', replacedRules: 3 });
+  assert.deepEqual(steps, ['guard', 'check data', 'share data', 'close', 'enter']);
+  assert.deepEqual([await shared.list(TEMPORARY), await shared.list(SILENT)], [[], []]);
+});
+
+test("a guard's refusal reaches the user and writes nothing, unless the join is forced", async (context) => {
+  const { shared, steps, world, join } = newcomer(context);
+  world.refusal = new Error('no answer');
+  await assert.rejects(join(), { code: 'CLUSTER_UNREACHABLE' });
+  world.refusal = new HostError('STORE_VERSION', 'a later release has written it');
+  await assert.rejects(join({}, {}), { code: 'STORE_VERSION' });
+  world.refusal = new UserError('HOST_LOCKOUT', 'SSH would be cut');
+  await assert.rejects(join(), { code: 'HOST_LOCKOUT' });
+  assert.deepEqual([steps.splice(0), await shared.list('')], [['close', 'close', 'close'], []]);
+  await join({ force: true });
+  assert.equal(steps.at(-1), 'enter');
+});
+
+test('a join replaces a host of its name on request or with a lasting token, but never when it returns by itself', async (context) => {
+  const { world, join } = newcomer(context);
+  for (const [request, lasting, replaces] of [
+    [{}, undefined, false],
+    [{ replace: true }, undefined, true],
+    [{}, {}, true],
+    [{ isReturn: true }, {}, false],
+  ] as const) {
+    await join(request, lasting);
+    assert.deepEqual(world.asked, { replaces, isReturn: 'isReturn' in request, temporarySeconds: 0 });
+  }
+});
+
+test('only a temporary host with a lasting token keeps that token for its return', async (context) => {
+  const { shared, join, mayReturn } = newcomer(context);
+  await join({}, { temporarySeconds: 60 });
+  assert.deepEqual([await mayReturn(), (await shared.get(`${TEMPORARY}b`))?.value], [true, { seconds: 60 }]);
+  await join({ temporarySeconds: 60 });
+  assert.equal(await mayReturn(), false);
+  await join({}, {});
+  assert.equal(await mayReturn(), false);
 });

@@ -3,13 +3,13 @@ import { test, type TestContext } from 'node:test';
 import { type api, KeyedLock, silentLog } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 // past the index: the commands open etcd themselves, so the test replaces the methods of its clients.
-import { EtcdStore } from '../../../base/kvstore/etcd/etcd-store.ts';
 import { EtcdMembership } from '../../../base/kvstore/etcd/membership.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
 import { createAuthority } from '../../../cluster/certificates/authority.ts';
 import { decodeToken, keyPrefix } from '../../../cluster/index.ts';
 import { PENDING_KEY } from '../../../network/index.ts';
 import { ClusterCommands } from './commands.ts';
+import { mockEtcd } from './etcd.test-support.ts';
 import type { Sources } from './sources.ts';
 
 const authority = await createAuthority('shop');
@@ -25,14 +25,7 @@ function newHost(context: TestContext, change: object = {}) {
   const [shared, steps] = [memoryStore(), [] as string[]];
   const world = { refusal: undefined as string | undefined, failure: undefined as string | undefined };
   context.mock.timers.enable({ apis: ['setTimeout'] });
-  const methods = { ...shared, probe: async () => {}, close: async () => void steps.push('close') };
-  for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(EtcdStore.prototype)))
-    if (typeof value === 'function' && name !== 'constructor')
-      context.mock.method(
-        EtcdStore.prototype,
-        name as 'get',
-        methods[name as 'get'] ?? (() => assert.fail(name)),
-      );
+  mockEtcd(context, shared, () => void steps.push('close'));
   const managed = {
     commands: new KeyedLock(),
     ownPair: () => ({ ...authority, authority: authority.certificate }),

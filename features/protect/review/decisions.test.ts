@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -195,4 +195,23 @@ test('open entries outlast a restart, and a damaged file only causes a warning',
   writeFileSync(path, '{"vers');
   await new EntryFile(path, next.protector.entries).load(log);
   assert.deepEqual([await next.entries(), log.warn.mock.callCount()], [await site.entries(), 1]);
+});
+
+test('a new entry is saved at once, and a change of only its count after ten minutes or at the end', async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-review-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  let now = 0;
+  context.mock.method(performance, 'now', () => now);
+  const [site, path] = [await enforcedSite(), join(folder, 'review.json')];
+  const file = new EntryFile(path, site.protector.entries);
+  const isWritten = async (connections: string[], isLast = false): Promise<boolean> => {
+    rmSync(path, { force: true });
+    site.connect(...connections);
+    await file.save(isLast);
+    return existsSync(path);
+  };
+  assert.deepEqual([await isWritten([DB_WEB]), await isWritten([DB_WEB])], [true, false]);
+  now += 600_000;
+  assert.deepEqual([await isWritten([]), await isWritten([], true)], [true, false]);
+  assert.equal(await isWritten([DB_WEB], true), true);
 });

@@ -4,7 +4,8 @@ import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { after, test } from 'node:test';
-import { protectedPaths, requireProtectable } from './in-place.ts';
+import { sketchOf } from '../../../base/core/sketch.test-support.ts';
+import { inPlaceMounts, protectedPaths, requireProtectable } from './in-place.ts';
 import type { SavedSandbox } from './saved.ts';
 
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'weir-in-place-')));
@@ -16,6 +17,24 @@ function clone(script: string): string {
     'git init -q; mkdir -p .git/hooks; git -c user.name=a -c user.email=a@a commit -q --allow-empty -m a';
   execFileSync('sh', ['-ec', `${start}; ${script}`], { cwd, env: { PATH: process.env['PATH'] } });
   return cwd;
+}
+
+/** Returns each mount as `SOURCE TARGET [readonly]`, and the files that were written for the sandbox. */
+function mountsOf(project: string): { mounts: string[]; files: Record<string, string> } {
+  const files: Record<string, string> = {};
+  const saved = sketchOf<SavedSandbox>({
+    file: (name) => `/saved/${name}`,
+    replace: (name, text) => void (files[name] = text),
+  });
+  const mounts = inPlaceMounts(saved, project, '/work/shop')
+    .filter((word) => word !== '--mount')
+    .map((word) =>
+      word
+        .replace(project, '.')
+        .replace('type=bind,source=', '')
+        .replace(/,(target=)?/g, ' '),
+    );
+  return { mounts, files };
 }
 
 test('hooks, settings, submodules and worktrees in the folder are protected', () => {
@@ -44,4 +63,33 @@ test('a folder is refused if it has the rules, or if its .git can be reached by 
   assert.throws(() => requireProtectable(within, project), /contains the sandbox's rules/);
   assert.throws(() => requireProtectable(saved, clone('ln -s .git .GIT')), /ignores the case/);
   assert.throws(() => requireProtectable(saved, clone('mv .git real; ln -s real .git')), /symbolic link/);
+});
+
+test('a clone is refused unless it is on a branch with a commit', () => {
+  const saved = { path: '/elsewhere/shop' } as SavedSandbox;
+  for (const script of ['git checkout -q --detach', 'git checkout -q --orphan new'])
+    assert.throws(() => requireProtectable(saved, clone(script)), /not on a branch/, script);
+});
+
+test('hooks that do not exist yet are read-only too, and the folders above them cannot be renamed', () => {
+  const project = clone('git config core.hooksPath tools/git/hooks');
+  assert.deepEqual(mountsOf(project).mounts, [
+    '. /work/shop',
+    '/saved/clone/.git /work/shop/.git',
+    './tools/git /work/shop/tools/git',
+    './tools /work/shop/tools',
+    './tools/git/hooks /work/shop/tools/git/hooks readonly',
+  ]);
+});
+
+test("in a linked worktree, a read-only file leads to the sandbox's repository", () => {
+  const project = join(clone('git worktree add -q second'), 'second');
+  assert.deepEqual(mountsOf(project), {
+    mounts: [
+      '. /work/shop',
+      '/saved/clone/.git /work/.sandbox-git',
+      '/saved/git-link /work/shop/.git readonly',
+    ],
+    files: { 'git-link': 'gitdir: /work/.sandbox-git\n' },
+  });
 });
