@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { longTest } from '../../base/core/long.test-support.ts';
 import { container, run } from '../../network/service/service.test-support.ts';
 import type { SharedContainer } from '../multi-host/index.ts';
+import { ClusterNames } from './names.ts';
 import { APP, DB, Site } from './services.test-support.ts';
 
 function own(name: string, network = 'app'): SharedContainer {
@@ -127,4 +128,43 @@ longTest('a peer with too many names leaves the share of another one', async () 
   for (let at = 0; at < 5; at++) await site.remove(`10.222.0.${at}`);
   await site.retry();
   assert.deepEqual([site.problems(), site.resolve('c129-62.us.weir')], ['', ['10.222.0.129']]);
+});
+
+/** Returns the names of `us`, and those of them that the datapath has. */
+function namesOfUs() {
+  const [written, map] = [new Set<string>(), { isFull: false }];
+  const setMesh = ({ name }: { name: string }, isWritten: boolean): void => {
+    if (map.isFull) throw new Error('the map is full');
+    if (isWritten) written.add(name);
+    else written.delete(name);
+  };
+  const names = new ClusterNames({ cluster: 'us', isOfPeer: true, names: { setMesh } });
+  const add = (address: string, name: string): void => {
+    names.set(address, { container: own(name), group: APP, isLost: false });
+    names.flush();
+  };
+  return { names, written, map, add };
+}
+
+test("the datapath gets only a cluster's share of names, which follows the number of clusters, and the agent answers all", () => {
+  const { names, written, add } = namesOfUs();
+  const share = (count: number): number => (names.review(24_000 / count), names.flush(), written.size);
+  share(2);
+  for (const [at, name] of ['a', 'b', 'c'].entries()) add(`10.222.0.${at}`, name);
+  assert.deepEqual(
+    [[...written].toSorted(), names.resolve('c.us.weir', APP)],
+    [['a.us.weir', 'api.us.weir'], ['10.222.0.2']],
+  );
+  assert.match(names.problem ?? '', /more than 2 names: 2 resolve only/);
+  assert.deepEqual([share(3), share(1), share(4), names.problem], [3, 1, 4, undefined]);
+});
+
+test('a name that cannot be written is reported until a later attempt succeeds', () => {
+  const { names, written, map, add } = namesOfUs();
+  map.isFull = true;
+  add('10.222.0.2', 'a');
+  assert.match(names.problem ?? '', /cannot update the names of cluster us: the map is full/);
+  map.isFull = false;
+  names.flush();
+  assert.deepEqual([written.size, names.problem], [2, undefined]);
 });

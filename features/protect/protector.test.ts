@@ -335,3 +335,31 @@ test('a learned name passes without an SNI, unless that would get around another
     site.expect([], [nameless]);
   }
 });
+
+test('a sandbox is not protected', async () => {
+  const site = new Site(['shop/web']);
+  site.run('job', 'weir:only-labels=true');
+  await site.protect('learn');
+  const { scopes } = await site.protect('enforce');
+  assert.deepEqual(
+    scopes.map(({ name }) => name),
+    ['shop'],
+  );
+});
+
+test('a project that was turned off learns again when it is named, and a new end keeps what it has seen', async () => {
+  const site = new Site(['shop/web', 'shop/db']);
+  await site.protect('learn');
+  await site.protect('off', { names: ['shop'] });
+  await site.protect('learn', { names: ['shop'] });
+  site.expect([WEB_DB]);
+  await site.protect('learn', { names: ['shop'], seconds: 60 });
+  await site.protect('enforce');
+  site.expect([WEB_DB], [DB_WEB]);
+});
+
+test('no entry is removed if one of several is unknown', async () => {
+  const [site, entries] = [await enforcedSite(), ['api.example:443/tcp', 'other.example:443/tcp']];
+  await assert.rejects(site.protect('remove', { names: ['shop'], entries }), /other.example/);
+  site.expect([WEB_API]);
+});

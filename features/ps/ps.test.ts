@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { type api, DROP_NOT_ROUTABLE, DROP_POLICY_DENIED, isSensitivePath } from '../../base/core/index.ts';
 import type { ConnectedContainer, Privileges } from '../../driver/index.ts';
 import type { EndpointView } from '../../network/endpoint/index.ts';
-import { compile, DeclaredRules, PEER_DNS, resolve, type Rule } from '../../policy/index.ts';
+import type { Rule } from '../../policy/index.ts';
 import { listText } from './cli.ts';
 import type { Facts } from './describe.ts';
 import { Ps, type PsSources } from './ps.ts';
-import { Verdicts } from './verdicts.ts';
+import { verdictsFor } from './verdicts.test-support.ts';
 
 /** How a host differs from one with the restricted container `web`. */
 interface Case {
@@ -46,28 +46,6 @@ const DENY_ALL: Partial<Rule> = {
   ingressDeny: [{ fromEntities: ['all'] }],
   egressDeny: [{ toEntities: ['all'] }],
 };
-
-function verdictsFor(labels: string[], rule: Case['rule']): Verdicts {
-  const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) }).of(labels);
-  const compiled = compile([...declared, ...(rule ? [{ endpointSelector: {}, ...rule } as Rule] : [])]);
-  const context = { mode: 'default', groupOf: () => 1 } as const;
-  const ranges = compiled.cidrs.map((cidr, at) => ({ id: 0x100_0001 + at, cidr, labels: [] }));
-  const { entries, ingressEnforced, egressEnforced } = resolve(
-    compiled,
-    { id: 256, labels },
-    ranges,
-    context,
-  );
-  const enforced = (): { ingress: boolean; egress: boolean } => ({
-    ingress: ingressEnforced,
-    egress: egressEnforced,
-  });
-  const hasNames = (): boolean => entries.some(({ peer }) => peer === PEER_DNS);
-  return new Verdicts({
-    enforcement: { compiled, context, ranges, enforced, hasNames, identities: { all: [] } },
-    policyMap: { entriesFor: (_, peers) => entries.filter(({ peer }) => peers.includes(peer)) },
-  });
-}
 
 function list({
   labels: own = ['ingress=host:80', 'egress=host:80'],

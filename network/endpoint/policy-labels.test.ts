@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '../../base/core/index.ts';
+import type { Rule } from '../../policy/index.ts';
 import { memberOf } from './host.test-support.ts';
 import { PolicyLabels } from './policy-labels.ts';
 
@@ -90,4 +91,23 @@ test('a running container with a mistake in its labels stays in its services unt
   await membership.leave('e');
   assert.equal(labels.problem, undefined);
   await assert.rejects(membership.join(running), { code: 'POLICY_LABEL_INVALID' });
+});
+
+test('a check ahead of a start or of a network refuses a wrong rule, and one that the proxy cannot enforce', async () => {
+  const require = (rules: readonly Rule[]): void =>
+    assert.doesNotMatch(JSON.stringify(rules), /"http"/, 'no proxy');
+  const labels = new PolicyLabels(
+    { policyLabels: 'on', cloudMetadata: 'deny' },
+    { findAny: () => undefined, policyOf: () => ({}) },
+    silentLog,
+    { checksServerNames: false, require },
+  );
+  for (const check of [
+    (egress: string) => labels.checkAhead(memberOf({ labels: { 'weir.egress': egress } })),
+    (egress: string) => labels.checkOptions('shop', { egress }),
+  ]) {
+    assert.match(JSON.stringify(await check('db:5432')), /"5432"/);
+    await assert.rejects(check('db:99999'), { code: 'POLICY_LABEL_INVALID' });
+    await assert.rejects(check('api:80 GET /'), /no proxy/);
+  }
 });

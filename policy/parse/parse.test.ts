@@ -238,3 +238,25 @@ test('the output of weir policy get is refused with the reason', () => {
   for (const text of ['[]\nRevision: 10\n', '{\n  "revision": 10,\n  "rules": []\n}\n'])
     assert.throws(() => parsePolicy(text, 'a.json'), /a\.json:1:1: .*output of weir policy get/);
 });
+
+test('the output of weir policy get is refused in both forms', () => {
+  for (const text of ['{"revision": 3, "rules": []}', '[]\nRevision: 3\n'])
+    assert.throws(() => parsePolicy(text, 'f'), /is the output of weir policy get/);
+});
+
+test('an entry is refused if its parts cannot hold together', () => {
+  const on = (port: string, protocol: string, rules?: object) => ({
+    toPorts: [{ ports: [{ port, protocol }], rules }],
+  });
+  for (const [entries, message] of [
+    [{ egress: [{ toCIDR: ['10.0.0.0/8'], toEntities: ['host'] }] }, /combining to\w+ and to\w+/],
+    [{ egress: [{ ...on('80', 'TCP'), icmps: [{ fields: [{ type: 8 }] }] }] }, /cannot be combined with/],
+    [{ egress: [on('80', 'UDP', { dns: [{ matchPattern: '*' }] })] }, /DNS rules need port 53/],
+    [{ egress: [on('80', 'UDP', { http: [{}] })] }, /need TCP, not UDP/],
+    [
+      { ingressDeny: [{ fromEntities: ['all'], authentication: { mode: 'required' } }] },
+      /authentication in a deny/,
+    ],
+  ] as const)
+    assert.throws(() => parsePolicy(JSON.stringify([{ endpointSelector: {}, ...entries }]), 'f'), message);
+});

@@ -112,3 +112,30 @@ test('an entry with a method and a path needs both', () => {
     [true, false, false],
   );
 });
+
+test('a denied operation also matches what the checker cannot read, at any path of its server', () => {
+  const graphql = { path: '/graphql', body: { kind: 'graphql' as const, operations: ['mutation'] } };
+  const post = (type: string, name = 'Content-Type'): Partial<HttpRequest> => ({
+    method: 'POST',
+    headers: [[name, type]],
+  });
+  for (const [request, expected] of [
+    [{ path: '/other?query=%7Bme%7D' }, true],
+    [{ path: '/other?page=2' }, false],
+    [{ path: '/graphql?page=2' }, true],
+    [{ headers: [['content-length', '5']] }, true],
+    [post('application/grpc+proto'), true],
+    [post('application/json'), false],
+    [post('application/grpc', 'Accept'), false],
+    [{ method: 'POST', path: '/graphql' }, false],
+    [{ method: 'POST', body: { problem: 'too large' } }, true],
+    [{ method: 'POST', body: { kind: 'graphql', operations: ['query'] } }, false],
+    [{ method: 'POST', path: '/?a', body: { kind: 'graphql', operations: ['query'] } }, true],
+  ] as [Partial<HttpRequest>, boolean][])
+    assert.equal(isDenied(graphql, request), expected, JSON.stringify(request));
+});
+
+test('a query does not make a request match a denied tool of MCP, whose calls are only in bodies', () => {
+  const mcp = { path: '/mcp', body: { kind: 'mcp' as const, operations: ['delete'] } };
+  assert.equal(isDenied(mcp, { path: '/mcp?query=%7Bme%7D' }), false);
+});

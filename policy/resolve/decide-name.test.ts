@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { RESERVED } from '../../base/identity/index.ts';
 import { parsePolicy } from '../parse/parse.ts';
+import { PROTECT_LABEL } from '../protected-rules.ts';
 import type { Rule } from '../rule.ts';
 import { compile } from './compile.ts';
 import { isResolvable, resolvableNames } from './decide-name.ts';
@@ -138,3 +139,22 @@ for (const [egress, message] of [
 ] as const) {
   test(`refuses ${JSON.stringify(egress)}`, () => assert.throws(() => rule([...egress]), message));
 }
+
+test('beside rules with names, a foreign DNS server answers only if weir protect allows its port 53', () => {
+  const resolves = (item: object, labels = [`${PROTECT_LABEL}=web`]): boolean => {
+    const rules = rule([
+      { toFQDNs: [{ matchName: 'a.example' }] },
+      { toPorts: [{ ports: PORTS, rules: { dns: [{ matchName: 'a.example' }] } }] },
+      item,
+    ]);
+    const query = { server: SERVER, sameNetwork: false, isForeign: true, protocol: 17 };
+    const policy = compile(rules.map((each) => ({ ...each, labels })));
+    return isResolvable(resolvableNames(policy, SUBJECT, query, CONTEXT), 'a.example');
+  };
+  const toPorts = [{ ports: [{ port: '443', protocol: 'TCP' }] }];
+  const server = { toEntities: ['world'], toPorts: [{ ports: [...PORTS, ...toPorts[0]!.ports] }] };
+  assert.equal(resolves(server), true);
+  assert.equal(resolves(server, []), false);
+  assert.equal(resolves({ ...server, toPorts }), false);
+  assert.equal(resolves({ ...server, toEntities: ['host'] }), false);
+});

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { KeyedLock, monotonicClock, silentLog } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
+// past the index: the commands open etcd themselves, so the test replaces the methods of its client.
+import { EtcdMembership } from '../../../base/kvstore/etcd/membership.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
 import { TEMPORARY } from '../../../cluster/index.ts';
 import { ClusterCommands } from './commands.ts';
@@ -37,7 +39,7 @@ function member(context: TestContext, failing?: string) {
       },
     },
   });
-  return { commands: new ClusterCommands(sources), managed: sources.managed, store, steps };
+  return { commands: new ClusterCommands(sources), managed: sources.managed, sources, store, steps };
 }
 
 test('a host that leaves withdraws its records, and keeps only the slices with its addresses', async (context) => {
@@ -59,4 +61,36 @@ test('a host that cannot withdraw stays and publishes its records again, unless 
 
 test('a host does not evict itself', async (context) => {
   await assert.rejects(member(context).commands.evict('a'), { code: 'NODE_IS_LOCAL' });
+});
+
+test('a member of etcd removes itself before it leaves, unless it is the last host or alone has the data', async (context) => {
+  const { commands, sources, steps } = member(context);
+  const [world, own] = [
+    { hasOtherHosts: true, isLearner: true },
+    { id: '1', name: 'a', peerUrl: 'own' },
+  ];
+  context.mock.method(EtcdMembership.prototype, 'list', async () => [
+    { id: '2', name: 'b', peerUrl: 'other', isLearner: world.isLearner },
+    own,
+  ]);
+  context.mock.method(
+    EtcdMembership.prototype,
+    'remove',
+    async (id: string) => void steps.push(`remove ${id}`),
+  );
+  Object.assign(sources.managed, { membership: { cluster: 'weir', etcd: {} }, peerUrl: () => 'own' });
+  Object.assign(sources.cluster!, {
+    access: { cluster: 'weir', urls: ['http://etcd.invalid:2379'] },
+    blocks: { hasOtherHosts: async () => world.hasOtherHosts },
+  });
+  await assert.rejects(commands.leave({ force: false }), { code: 'CLUSTER_NEEDS_HOST' });
+  const afterGuard = async (): Promise<string | undefined> => {
+    steps.length = 0;
+    await commands.leave({ force: false });
+    return steps[1];
+  };
+  world.isLearner = false;
+  assert.equal(await afterGuard(), 'remove 1');
+  world.hasOtherHosts = false;
+  assert.equal(await afterGuard(), 'containers');
 });

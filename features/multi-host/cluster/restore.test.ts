@@ -7,6 +7,7 @@ import { EtcdMembership } from '../../../base/kvstore/etcd/membership.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
 import { createAuthority } from '../../../cluster/certificates/authority.ts';
 import { decodeToken, keyPrefix } from '../../../cluster/index.ts';
+import { requireToken } from '../../../cluster/managed/admission.ts';
 import { PENDING_KEY } from '../../../network/index.ts';
 import { ClusterCommands } from './commands.ts';
 import { mockEtcd } from './etcd.test-support.ts';
@@ -112,4 +113,43 @@ test('a backup has the configuration, but no secrets and no pending rollback', a
 
 test('a host without a managed cluster cannot recover one', async (context) => {
   await assert.rejects(newHost(context).commands.recover({}), { code: 'CLUSTER_NOT_MANAGED' });
+});
+
+test('a repeated init changes nothing, and its token names the hosts that stay; only a rotation ends earlier tokens', async (context) => {
+  const [created, urls] = [newHost(context), ['https://192.0.2.2:2379']];
+  await created.commands.init({});
+  const store = created.shared;
+  const nodes = [
+    { address: '192.0.2.3' },
+    { address: '192.0.2.4', isTemporary: true as const },
+    { address: '' },
+  ];
+  const commands = new ClusterCommands(
+    sketchOf<Sources>({
+      config: { clusterName: 'weir' },
+      managed: { commands: new KeyedLock(), membership: { cluster: 'weir', address: '192.0.2.1' } },
+      cluster: { store, urls, nodes: { list: () => nodes } },
+    }),
+  );
+  const { token, isUnchanged } = await commands.init({});
+  const { hosts, secret } = decodeToken(token);
+  assert.deepEqual([isUnchanged, hosts], [true, ['192.0.2.1:2481', '192.0.2.2:2481', '192.0.2.3:2481']]);
+  await commands.token({ rotate: false });
+  await requireToken(store, secret);
+  await commands.token({ rotate: true });
+  await assert.rejects(requireToken(store, secret), { code: 'JOIN_REFUSED' });
+});
+
+test('a host in a cluster confirms a join with its token, refuses another, and lets one wait while it leaves', async (context) => {
+  const { token } = await newHost(context).commands.init({});
+  const joinWith = (state: { isLeaving?: true; belongsTo: () => boolean }) =>
+    new ClusterCommands(
+      sketchOf<Sources>({
+        managed: { commands: new KeyedLock(), membership: { cluster: 'weir' }, ...state },
+        cluster: { name: 'weir', store: { isConnected: true } },
+      }),
+    ).join({ token });
+  assert.equal((await joinWith({ belongsTo: () => true })).isUnchanged, true);
+  await assert.rejects(joinWith({ belongsTo: () => false }), { code: 'CLUSTER_EXISTS' });
+  await assert.rejects(joinWith({ belongsTo: () => true, isLeaving: true }), { code: 'JOIN_PENDING' });
 });

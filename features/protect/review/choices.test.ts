@@ -65,3 +65,19 @@ test('a denial that the rules of containers do not explain stays open, although 
   for (const change of [{ reasonCode: DROP_HOST_POLICY_DENIED }, { direction: 'unknown' as const }])
     assert.equal(isUndecided(view, sightingOf({ ...allowed, ...change })), true);
 });
+
+test('a client that sends no name gets an entry without the check of names, which can be allowed but only ignored', async () => {
+  const { sightingOf, choicesOf } = await denied('shop/db mq.test 443');
+  const { lines, note } = choicesOf(sightingOf({ request: { kind: 'tls', serverName: '' } }));
+  assert.deepEqual(lines, [
+    'allow egress mq.test:443/tcp any-name',
+    'ignore egress mq.test:443/tcp any-name',
+  ]);
+  assert.match(note, /^it sends another server name or none, so allowing also opens/);
+});
+
+test('a refused lookup stays open until its name is allowed', async () => {
+  const { view, sightingOf } = await denied('shop/web mq.test 443');
+  const isOpen = (dnsName: string): boolean => isUndecided(view, sightingOf({ dnsName }));
+  assert.deepEqual([isOpen('mq.test'), isOpen('api.example')], [true, false]);
+});

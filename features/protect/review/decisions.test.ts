@@ -215,3 +215,12 @@ test('a new entry is saved at once, and a change of only its count after ten min
   assert.deepEqual([await isWritten([]), await isWritten([], true)], [true, false]);
   assert.equal(await isWritten([DB_WEB], true), true);
 });
+
+test('an unknown decision cannot be undone, and a lasting one is not made temporary by a repetition', async () => {
+  const site = await enforcedSite();
+  site.connect(DB_WEB);
+  const ids = [(await site.decide('allow', DENIAL)).added[0]!.decision!];
+  await assert.rejects(site.protector.decide({ action: 'undo', ids: [...ids, 'none'] }), /no decision has/);
+  await assert.rejects(site.protector.decide({ action: 'allow', ids, seconds: 60 }), /another decision/);
+  site.expect([DB_WEB]);
+});

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { after, test } from 'node:test';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
+import { bind } from './clone.ts';
 import { inPlaceMounts, protectedPaths, requireProtectable } from './in-place.ts';
 import type { SavedSandbox } from './saved.ts';
 
@@ -92,4 +93,8 @@ test("in a linked worktree, a read-only file leads to the sandbox's repository",
     ],
     files: { 'git-link': 'gitdir: /work/.sandbox-git\n' },
   });
+});
+
+test('a comma or a quote in a path adds no field to its mount', () => {
+  assert.deepEqual(bind('/a,"b"', '/c'), ['--mount', 'type=bind,"source=/a,""b""",target=/c']);
 });

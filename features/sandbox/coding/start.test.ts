@@ -127,3 +127,13 @@ test('a damaged sandbox.json, or one of a later release, is refused', async (con
     assert.throws(() => saved.read(), /cannot read|does not have the version 1/);
   }
 });
+
+test('the printed line has the switches of weir run, and a user without a name for git is warned', async (context) => {
+  const project = new Project(context);
+  assert.doesNotMatch(await project.start(), /--quiet|--fail-on-denied|user.name and/);
+  project.user('git config --global --unset user.email');
+  assert.match(
+    await project.start({ quiet: true, failOnDenied: true }),
+    /set user.name and[^]* --fail-on-denied --quiet -- /,
+  );
+});

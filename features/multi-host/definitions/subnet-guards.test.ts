@@ -1,0 +1,114 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { UserError } from '../../../base/core/index.ts';
+import { type Sketch, sketchOf } from '../../../base/core/sketch.test-support.ts';
+import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
+import type { Network } from '../../../network/endpoint/index.ts';
+import { specOf } from './hosts.test-support.ts';
+import type { SharedNetwork } from './network-record.ts';
+import { NetworkSubnets, type NetworkSubnetsOptions } from './subnets.ts';
+
+const [OWN, SHARED, FURTHER, IPV6] = ['10.210.1.0/24', '10.210.9.0/24', '10.210.2.0/24', 'fd00::/64'];
+const COMMON = { id: 'n', name: 'shop', subnets: [OWN] };
+
+interface Host {
+  network?: Sketch<Network>;
+  ipam?: Sketch<NetworkSubnetsOptions['ipam']>;
+  others?: Sketch<ReturnType<NetworkSubnetsOptions['nodes']['list']>>;
+}
+
+/** Returns a host whose network has the unused subnet `OWN`, which weir has chosen. */
+function hostWith({ network: change, ipam, others = [] }: Host = {}) {
+  const [shared, steps, network] = [memoryStore(), [] as string[], { pools: [OWN], ...change }];
+  const options = sketchOf<NetworkSubnetsOptions>({
+    shared,
+    networks: {
+      get: () => network,
+      find: () => network,
+      adopt: async (_id, { standIns }) => void steps.push(`stand-ins ${standIns.join()}`),
+    },
+    endpoints: { addSubnets: async () => {} },
+    nodes: { list: () => others },
+    ipam: {
+      isAutomatic: () => true,
+      canFollow: () => true,
+      list: () => [{ cidr: OWN, allocated: 1 }],
+      addSubnet: async (first, subnet) => void steps.push(`${first} + ${subnet}`),
+      withFreeSubnet: async () => false,
+      ...ipam,
+    },
+  });
+  return { subnets: new NetworkSubnets(options), shared, steps };
+}
+
+function specWith(...Config: SharedNetwork['IPAM']['Config']): SharedNetwork {
+  return { ...specOf('shop'), IPAM: { Driver: 'weir', Config } };
+}
+
+test("a network adopts each of the cluster's subnets in its family, and only those that differ become stand-ins", async () => {
+  const { subnets, steps } = hostWith({ network: { pools: [OWN, IPV6] } });
+  assert.equal(await subnets.adopt('n', specWith({ Subnet: SHARED }, { Subnet: IPV6 })), true);
+  assert.deepEqual(steps, [`${OWN} + ${SHARED}`, `${IPV6} + ${IPV6}`, `stand-ins ${OWN}`]);
+});
+
+test("a network does not adopt the cluster's subnet if it is in use, was chosen by the user, or differs in more", async () => {
+  const overlap = new UserError('NETWORK_EXISTS', 'it overlaps');
+  for (const [host, config] of [
+    [{ ipam: { list: () => [{ cidr: OWN, allocated: 2 }] } }],
+    [{ ipam: { isAutomatic: () => false } }],
+    [{ ipam: { addSubnet: () => Promise.reject(overlap) } }],
+    [{ network: { isMesh: true } }],
+    [{ network: { standIns: [] } }],
+    [{ network: { pools: [SHARED, IPV6] }, ipam: { list: () => [{ cidr: IPV6, allocated: 1 }] } }],
+    [{}, { Gateway: '10.210.9.9' }],
+  ] as [Host, object?][]) {
+    const { subnets, steps } = hostWith(host);
+    assert.deepEqual([await subnets.adopt('n', specWith({ Subnet: SHARED, ...config })), steps], [false, []]);
+  }
+});
+
+test('a failure of the store is not taken for a subnet that this host cannot have', async () => {
+  const { subnets } = hostWith({ ipam: { addSubnet: () => Promise.reject(new Error('the disk is full')) } });
+  await assert.rejects(subnets.adopt('n', specOf('shop', SHARED)), /disk is full/);
+  await assert.rejects(
+    subnets.compare(COMMON, { ...specOf('shop', OWN), further: [FURTHER] }),
+    /disk is full/,
+  );
+});
+
+test('only a network with an IPv4 subnet and without an address range can grow, and no mesh network', () => {
+  const canGrow = (spec: SharedNetwork, host?: Host): boolean => hostWith(host).subnets.canGrow('n', spec);
+  assert.equal(canGrow(specWith({ Subnet: OWN })), true);
+  assert.equal(canGrow(specWith({ Subnet: OWN }), { network: { isMesh: true } }), false);
+  assert.equal(canGrow(specWith({ Subnet: IPV6 })), false);
+  assert.equal(canGrow(specWith({ Subnet: OWN, IPRange: '10.210.1.0/25' }, { Subnet: IPV6 })), false);
+});
+
+test('a network neither follows nor changes the record of another network with its name', async () => {
+  const { subnets, shared, steps } = hostWith({ network: { pools: [OWN, '10.210.3.0/24'] } });
+  assert.equal(await subnets.grow(COMMON, []), false);
+  await subnets.compare(COMMON, specOf('shop', OWN));
+  const other = { ...specOf('shop', SHARED), further: [FURTHER] };
+  await shared.put('networks/shop', other);
+  assert.deepEqual([await subnets.compare(COMMON, other), await subnets.grow(COMMON, [])], [[], false]);
+  await subnets.compare(COMMON, specOf('shop', OWN));
+  assert.deepEqual([steps, (await shared.get('networks/shop'))?.value], [[], other]);
+});
+
+test('a full network does not grow if no subnet is free', async () => {
+  const { subnets, shared } = hostWith();
+  await shared.put('networks/shop', specOf('shop', OWN));
+  assert.equal(await subnets.grow(COMMON, [OWN]), false);
+});
+
+test('only another host that has the network without its further subnet is reported', async () => {
+  const others = [
+    { name: 'self', subnets: [OWN], isLocal: true },
+    { name: 'complete', subnets: [OWN, FURTHER] },
+    { name: 'without', subnets: [] },
+    { name: 'behind', subnets: [OWN] },
+  ];
+  const spec = { ...specOf('shop', OWN), further: [FURTHER] };
+  const problems = await hostWith({ others }).subnets.compare(COMMON, spec);
+  assert.match(problems.join('\n'), /^behind lacks its subnet 10.210.2.0\/24: .*$/);
+});
