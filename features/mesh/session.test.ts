@@ -16,7 +16,7 @@ function openSession(context: TestContext) {
     get buffered() {
       return state.buffered;
     },
-    messages: () => incoming as never,
+    messages: () => incoming,
     send: (message) => void steps.push((message as { type: string }).type),
     keepAlive: () => {},
     end: () => void steps.push('end of link'),
