@@ -3,6 +3,7 @@ import { test, type TestContext } from 'node:test';
 import { type api, HostError, silentLog, UserError } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
+// past the index: only the cluster's own code creates an authority.
 import { createAuthority } from '../../../cluster/certificates/authority.ts';
 import { SILENT, TEMPORARY } from '../../../cluster/index.ts';
 import { mockEtcd } from './etcd.test-support.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { type api, KeyedLock, silentLog } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
-// past the index: the commands open etcd themselves, so the test replaces the methods of its clients.
+// past the index: the commands open etcd themselves, so the test replaces the methods of its client.
 import { EtcdMembership } from '../../../base/kvstore/etcd/membership.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
 import { createAuthority } from '../../../cluster/certificates/authority.ts';
