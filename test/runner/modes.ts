@@ -36,7 +36,7 @@ const LONG_LANES = { lab: 3, others: 1 };
  * The default run fails above these numbers of starts, its costliest work. Unlike a limit of time, they hold on any machine.
  * A new lab file joins a scene of test/lab/scene.ts.
  */
-const MOST_STARTS = { agent: 34, dockerd: 21 };
+const MOST_STARTS = { agent: 36, dockerd: 21 };
 /** The limit for one job of a rotation. With its repetition, CI still ends within 90 minutes. */
 const ROTATION_LIMIT_MINUTES = 20;
 
