@@ -97,6 +97,14 @@ test('resolves names as the datapath does', () => {
     assert.equal(names.resolve(name, [3]), undefined, name);
 });
 
+test('a label that only contains the bytes of ".weir" does not put a name below it', () => {
+  const { names } = setup();
+  names.set([WEB]);
+  for (const name of ['\x01a\x06b\x04weir', '\x06b\x04weir', '\x01a\x05\x04weir'])
+    assert.equal(names.resolve(name, [3]), undefined, name);
+  assert.equal(names.resolve('\x06b\x04weir\x04weir', [3]), null);
+});
+
 test('a container of another host gets and loses its name with one write, however many names there are', () => {
   const { names, writes, entries } = setup();
   names.set(Array.from({ length: 500 }, (_, number) => ({ ...WEB, name: `s${number}.weir` })));

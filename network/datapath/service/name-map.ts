@@ -71,6 +71,16 @@ function encode(name: string): string {
     .join('');
 }
 
+/**
+ * Whether "weir" is the last of several labels in an encoded name. Its last bytes do not tell, because a label may
+ * contain any byte, also one that looks like a length.
+ */
+function endsInWeir(name: string): boolean {
+  let last = 0;
+  for (let at = 0; at < name.length; at += 1 + name.charCodeAt(at)) last = at;
+  return last > 0 && name.slice(last) === BELOW_WEIR;
+}
+
 function nameEntry({ name, group, addresses }: ServiceName): Entry {
   const [ip4 = '0.0.0.0', ip6 = '::'] = ([4, 6] as const).map((family) =>
     addresses.find((address) => ipFamily(address) === family),
@@ -157,7 +167,7 @@ export class NameMap {
    * name ends in ".weir" and does not exist; and undefined if weir does not answer for the name.
    */
   resolve(name: string, groups: readonly number[], flags = 0): readonly string[] | null | undefined {
-    const isBelowWeir = name.endsWith(BELOW_WEIR) && name !== BELOW_WEIR;
+    const isBelowWeir = endsInWeir(name);
     if ((flags & EndpointFlag.ENDPOINT_POD) !== 0 && !isBelowWeir) return undefined;
     if (name.length >= MAX_LENGTH && isBelowWeir && !this.#mesh.isEmpty) return null;
     if (name.length === 0 || name.length >= MAX_LENGTH) return undefined;
