@@ -190,8 +190,12 @@ test('a denial is allowed for an hour, undone, and then denied', async (host) =>
 });
 
 test('a connection is one row with its lookup, and a denial says when it is allowed without new traffic', async (host) => {
-  await open('view=flows&from=web&to=db&verdict=allowed');
-  await shows('with lookup');
+  const rowWithLookup = (server: string) =>
+    browser.page.getByRole('row', { name: new RegExp(`${server}.*with lookup`) }).first();
+  await open('view=flows&from=web&verdict=allowed');
+  await rowWithLookup('api.example').waitFor();
+  // Before Docker 28, Docker's resolver answers the name of a container here, and that lookup is no flow.
+  if ((await host.dockerdMajor()) >= 28) await rowWithLookup('shop/db').waitFor();
   assert.ok(await isNameRefused(host, WEB, 'backup.example'));
   await decide(host, 'allow', 'denied shop/web backup.example 443/tcp');
   await open('view=flows&search=backup.example');
