@@ -11,6 +11,7 @@ import { lockFolder } from '../base/kernel/index.ts';
 import { requireNoStacks } from '../features/adopt/feature.ts';
 import { blockFeature } from '../features/block/feature.ts';
 import { bridgesFeature } from '../features/bridges/feature.ts';
+import { takeTurn } from '../features/deadlines/index.ts';
 import { firewallFeature } from '../features/firewall/feature.ts';
 import { USER_SOCKET } from './api/user-socket.ts';
 import { CODE_CACHE } from './code-cache.ts';
@@ -37,6 +38,7 @@ export interface CleanUpOptions {
  * or uses the datapath, and STACKS_ON_WEIR if Compose projects need weir.
  */
 export async function cleanUp(config: AgentConfig, options: CleanUpOptions): Promise<unknown[]> {
+  using _ = options.checkOnly ? undefined : await takeTurn(config.stateDir, options.print);
   const isGuarded = !options.firewallOnly && !options.isForced;
   // Moving a stack back needs the agent, so the user learns of it before being told to stop the agent.
   if (await isListening(apiSocket(config))) {

@@ -7,7 +7,7 @@ import { get } from 'node:http';
 import { createLog, describeError, type Log, readBuild, Supervisor, UserError } from '../base/core/index.ts';
 import { tuneAllocator, requireHost } from '../base/kernel/index.ts';
 import { type EarlyLoad, loadEarly } from '../bpf/index.ts';
-import { ONCE } from '../features/deadlines/index.ts';
+import { ONCE, takeTurn } from '../features/deadlines/index.ts';
 import { parseMapSizes } from '../network/settings.ts';
 import { type CachedScript, openCodeCache } from './code-cache.ts';
 import { loadConfig } from './config/config.ts';
@@ -72,6 +72,9 @@ async function run(argv: string[], script: CachedScript): Promise<AgentConfig | 
   const supervisor = new Supervisor(log);
   superviseProcess(log, supervisor);
   const options = { config, settings, log, supervisor, restart };
+  const onWait = (message: string): void => log.info(message);
+  // The timer's run does not wait, because the other process takes over or removes the state. The timer repeats it.
+  const turn = await takeTurn(config.stateDir, onWait, isOnce ? 0 : undefined);
   tuneAllocator();
   const loading = loadDatapath(config);
   openCodeCache(config.runDir);
@@ -81,8 +84,9 @@ async function run(argv: string[], script: CachedScript): Promise<AgentConfig | 
   function restart(): void {
     log.info('starting again');
     agent = agent.then(async (running) => {
+      using _ = isOnce ? undefined : await takeTurn(config.stateDir, onWait);
       await running.stop();
-      return Agent.start(options);
+      return await Agent.start(options);
     });
     agent.catch((error: unknown) => {
       log.error('cannot start again', { reason: describeError(error) });
@@ -91,6 +95,7 @@ async function run(argv: string[], script: CachedScript): Promise<AgentConfig | 
   }
   await agent;
   if (isOnce) await (await agent).stop().then(() => process.exit(0));
+  turn?.[Symbol.dispose]();
   for (const signal of ['SIGTERM', 'SIGINT'] as const) {
     process.once(signal, () => {
       log.info('stopping, the datapath stays active', { signal });

@@ -4,8 +4,7 @@ import { defineSubsystem, type Feature, storeSubsystem } from '../../base/featur
 import { isContained } from '../../base/kernel/index.ts';
 import { ONCE } from './index.ts';
 import { DeadlineTimer } from './timer.ts';
-
-const FILE = 'deadline';
+import { TIMER_FILE } from './turn.ts';
 
 export const deadlinesSubsystem = defineSubsystem({
   name: 'deadlines',
@@ -15,9 +14,9 @@ export const deadlinesSubsystem = defineSubsystem({
     // All processes of a plugin or a pod end with its agent, so a timer would be of no use. Their runtime restarts them.
     const deadlines = isContained()
       ? undefined
-      : new DeadlineTimer(join(config.stateDir, FILE), [process.execPath, ...words, ONCE]);
+      : new DeadlineTimer(join(config.stateDir, TIMER_FILE), [process.execPath, ...words, ONCE]);
     return { deadlines, close: () => deadlines?.close() };
   },
 });
 
-export const deadlinesFeature: Feature = { subsystems: [deadlinesSubsystem], stateFiles: [`${FILE}*`] };
+export const deadlinesFeature: Feature = { subsystems: [deadlinesSubsystem], stateFiles: [`${TIMER_FILE}*`] };

@@ -7,8 +7,9 @@
  * file no longer names it: the next agent has taken over, or `weir cleanup` has run.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { rmSync } from 'node:fs';
+import { appendFileSync, rmSync } from 'node:fs';
 import { replaceFile } from '../../base/core/index.ts';
+import { lockFileOf } from './turn.ts';
 
 /**
  * The first `read` returns when the agent has ended, which closes the pipe. The pause after it lets a service manager
@@ -60,6 +61,7 @@ export class DeadlineTimer {
   /** Starts the timer unless it runs. */
   #processId(): number {
     if (this.#process?.pid === undefined || (this.#process.exitCode ?? this.#process.signalCode) !== null) {
+      appendFileSync(lockFileOf(this.#file), '');
       this.#process = spawn('/bin/sh', ['-c', SCRIPT, 'weir-deadline', this.#file, ...this.#command], {
         stdio: ['pipe', 'ignore', 'ignore'],
         detached: true,

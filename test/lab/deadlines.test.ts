@@ -1,12 +1,15 @@
 /** `--for` ends in time although no agent runs. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import type { LabHost } from './host.ts';
+import { type LabHost, WEIR } from './host.ts';
 import { fetches, protect } from './protect-lab.ts';
+import { exitCode } from './run.ts';
 import { scene } from './scene.ts';
 
+const LOCK = '/var/lib/weir/deadline.lock';
 const network = 'timed';
 let server = '';
 
@@ -29,6 +32,21 @@ async function expectEnd(host: LabHost, client: string) {
   await eventually(() => host.run(['test', '!', '-S', '/run/weir/weir.sock']));
 }
 
+/** Starts the agent while `flock` stands in for a slow run of the timer. The agent and `weir cleanup` must wait for it. */
+async function startDuringTimerRun(host: LabHost) {
+  const holder = host.machine.background(['flock', '-F', LOCK, 'sh', '-c', 'echo held; exec sleep 1d']);
+  await once(holder.stdout!, 'data');
+  const agent = host.spawnAgent();
+  await eventually(() => assert.match(agent.tail(), /waiting for another agent/));
+  const cleanup = host.machine.background([WEIR, 'cleanup', '--firewall-only']);
+  assert.match(String(await once(cleanup.stdout!, 'data')), /^waiting for another agent/);
+  cleanup.kill('SIGKILL');
+  await exitCode(cleanup);
+  holder.kill();
+  await agent.ready();
+  await host.run(['flock', '--nonblock', LOCK, 'true']);
+}
+
 test('an allow expires after a kill of the agent, and the timer waits for the next one', async (host) => {
   const allow = (port: number, time: string) => host.weir('allow', 'box', `server:${port}`, '--for', time);
   await allow(80, '1h');
@@ -39,7 +57,7 @@ test('an allow expires after a kill of the agent, and the timer waits for the ne
   await expectEnd(host, 'box');
   const [timer, deadline] = (await host.run(['cat', '/var/lib/weir/deadline'])).split(' ');
   assert.ok(Number(deadline) > Date.now() / 1_000 + 600);
-  await host.agent();
+  await startDuringTimerRun(host);
   await host.weir('allow', 'box', '--remove', 'server:80');
   await eventually(() => host.run(['sh', '-c', `! grep -qs weir-deadline /proc/${timer}/cmdline`]));
   await eventually(() => host.run(['test', '!', '-e', '/var/lib/weir/deadline']));
