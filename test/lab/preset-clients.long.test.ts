@@ -171,7 +171,7 @@ check('@github', 'git clones and fetches but cannot push, and the API only reads
   script: `git clone -q https://${REPOSITORY} .; git fetch; cat hello; ${COMMIT}; ! git push || exit 1
     curl -fsSL https://github.com/acme/app/releases/download/v1/a https://api.github.com/repos/acme/app
     curl -s -w '%{http_code}' -o /dev/null -d {} https://api.github.com/graphql`,
-  output: /^hello$.*403.*^release api 403$/ms,
+  output: /^hello$.*\[remote rejected\] .* \(denied by weir\).*^release api 403$/ms,
   writes: [`POST ${REPOSITORY}/git-upload-pack`],
 });
 
@@ -189,7 +189,7 @@ check('@github', 'gh reads with GraphQL, but cannot change anything', {
   }),
   script: `export GH_TOKEN=t GH_REPO=acme/app; gh issue list --json title; gh repo view acme/app --json name
     ! gh issue close 1 || exit 1; ! gh api graphql -f query='mutation { a }' || exit 1`,
-  output: /"title":"a .*"name":"app".*403.*403/s,
+  output: /"title":"a .*"name":"app".*GraphQL: weir: .*\(mutation closeIssue\).*\(mutation a\).*HTTP 403/s,
   writes: ['POST api.github.com/graphql'],
 });
 
