@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -60,4 +62,44 @@ test('the timer runs its command when the agent has ended and the deadline has p
   timer.set('rules', 1_000);
   timer.close();
   await until('the command runs', () => existsSync(done));
+});
+
+/**
+ * Runs an agent whose timer gets the results of its waits for a heartbeat from a list, so that no test waits for them: 0 is a
+ * heartbeat, and 124 is silence. After the list, the timer waits for a real heartbeat, and then the agent exits.
+ */
+async function agentEnd(context: TestContext, deadline: number, results: number[]) {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-timer-'));
+  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  writeFileSync(join(folder, 'results'), results.map((code) => `${code}\n`).join(''));
+  const timeout = `#!/bin/sh
+    until [ -e deadline ]; do sleep 0.01; done
+    if read -r code <results; then sed -i 1d results; exit $code; fi
+    read -r _ && touch heard; exit 1`;
+  writeFileSync(join(folder, 'timeout'), timeout, { mode: 0o755 });
+  writeFileSync(join(folder, 'logger'), '#!/bin/sh', { mode: 0o755 });
+  const code = `
+    import { existsSync } from 'node:fs';
+    import { DeadlineTimer } from ${JSON.stringify(import.meta.resolve('./timer.js'))};
+    const realInterval = setInterval;
+    globalThis.setInterval = (run) => realInterval(run, 10);
+    new DeadlineTimer('deadline', ['rm', 'deadline']).set('rules', ${deadline});
+    setInterval(() => existsSync('heard') && process.exit());`;
+  const agent = spawn(process.execPath, ['--input-type=module', '-e', code], {
+    cwd: folder,
+    env: { PATH: `${folder}:${process.env['PATH']}` },
+    stdio: 'inherit',
+  });
+  const [exitCode, signal] = await once(agent, 'exit');
+  if (deadline !== FAR) await until('the command runs', () => !existsSync(join(folder, 'deadline')));
+  return signal ?? exitCode;
+}
+
+test('an agent without a heartbeat is killed at the deadline, and the command runs', async (context) => {
+  assert.equal(await agentEnd(context, 1_000, [0, 124, 143, 124]), 'SIGKILL');
+});
+
+test('a slow agent lives on after the deadline, and a frozen one before it', async (context) => {
+  const slow = agentEnd(context, 1_000, [124, 124, 0, 124, 124]);
+  assert.deepEqual(await Promise.all([slow, agentEnd(context, FAR, [124, 124, 124, 124])]), [0, 0]);
 });

@@ -1,7 +1,8 @@
 /** `--for` ends in time although no agent runs. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { eventually } from '../../base/core/wait.test-support.ts';
+import { existsSync } from 'node:fs';
+import { eventually, until } from '../../base/core/wait.test-support.ts';
 import { start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { type LabHost, WEIR } from './host.ts';
@@ -36,6 +37,10 @@ async function expectEnd(host: LabHost, client: string) {
 async function startDuringTimerRun(host: LabHost) {
   const holder = host.machine.background(['flock', '-F', LOCK, 'sh', '-c', 'echo held; exec sleep 1d']);
   await once(holder.stdout!, 'data');
+  await assert.rejects(host.run([WEIR, 'agent', '--once']), (error: Error) => {
+    assert.doesNotMatch(error.message, /waiting/, 'another run of the timer does not wait');
+    return /another weir agent uses the state/.test(error.message);
+  });
   const agent = host.spawnAgent();
   await eventually(() => assert.match(agent.tail(), /waiting for another agent/));
   const cleanup = host.machine.background([WEIR, 'cleanup', '--firewall-only']);
@@ -80,4 +85,16 @@ test('learning for a time ends after a kill of the agent', async (host) => {
   await host.agent();
   await eventually(async () => assert.match(await host.weir('protect', '--list'), /^learner +enforced/m));
   await protect(host, { action: 'remove', names });
+});
+
+test.long('an allow expires although the agent is frozen', async (host) => {
+  await host.weir('allow', 'box', 'server:80');
+  await host.weir('allow', 'box', 'server:81', '--for', '1h');
+  await fetches(host, 'box', `${server}:81`);
+  await host.weir('allow', 'box', 'server:81', '--for', '5s');
+  const { agentPid } = host;
+  process.kill(agentPid, 'SIGSTOP');
+  await until('the timer kills the agent', () => !existsSync(`/proc/${agentPid}`));
+  await expectEnd(host, 'box');
+  await host.agent();
 });

@@ -1,5 +1,6 @@
 /** The rows for `weir run` and `weir allow`. They use the container `bot` and the secret of the row for HTTPS. */
 import assert from 'node:assert/strict';
+import { eventually } from '../../../base/core/wait.test-support.ts';
 import { IMAGE } from '../containers.ts';
 import { runSandbox } from '../sandbox-lab.ts';
 import { getsForbidden, passes } from './attempts.ts';
@@ -59,6 +60,17 @@ export const SANDBOXES: readonly Feature[] = [
         await passes('bot', 'https://api.example/v2/')(site, mark);
         await site.hosts[1].weir('allow', 'bot', '--remove', rule);
         await getsForbidden('bot', `https://api.example/v2/${DENIED}-`)(site, mark);
+      },
+      'a path passes until the time of its allow is over': async (site, mark) => {
+        const allow = (time: string) =>
+          site.hosts[1].weir('allow', 'bot', 'api.example:443 GET /v3/.*', '--for', time);
+        await allow('1h');
+        await passes('bot', 'https://api.example/v3/')(site, mark);
+        await allow('1s');
+        await eventually(async () =>
+          assert.doesNotMatch(await site.hosts[1].weir('allow', 'bot', '--list'), /v3/),
+        );
+        await getsForbidden('bot', `https://api.example/v3/${DENIED}-`)(site, mark);
       },
     },
   },
