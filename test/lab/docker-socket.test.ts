@@ -26,7 +26,7 @@ function portFlags(prefix: number): string[] {
     '--expose',
     '90',
     '--ulimit',
-    'locks=9223372036854775807',
+    'locks=9007199254740993', // JavaScript would round this number.
   ];
 }
 

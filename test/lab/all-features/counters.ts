@@ -1,6 +1,6 @@
 /** The numbers of packets that rules without drop events have dropped. They need no agent. */
 import { countBlocked } from '../denials.ts';
-import type { LabHost } from '../host.ts';
+import { type LabHost, USER_CHAIN } from '../host.ts';
 import { FLOATING, type Site } from './site.ts';
 
 /** weir's host firewall on the first host. It has flows, but only while the agent runs. */
@@ -10,9 +10,10 @@ export async function hostFirewall({ hosts }: Site): Promise<number> {
   return counters.reduce((sum, [, packets]) => sum + Number(packets), 0);
 }
 
-/** The first rule of DOCKER-USER on both hosts. */
+/** The user's rule for port 81 on both hosts. */
 export async function userChain({ hosts }: Site): Promise<number> {
-  const rules = await Promise.all(hosts.map((host) => host.run(['iptables', '-nvxL', 'DOCKER-USER', '1'])));
+  const list = `iptables -nvxL ${USER_CHAIN} | grep 'dpt:81$'`;
+  const rules = await Promise.all(hosts.map((host) => host.run(['sh', '-c', list])));
   return rules.reduce((sum, rule) => sum + Number.parseInt(rule, 10), 0);
 }
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { edgesOf } from '../api.ts';
 import { capture } from '../encrypted-lab.ts';
-import type { LabHost } from '../host.ts';
+import { type LabHost, USER_CHAIN } from '../host.ts';
 import { BUNDLE, setSecret } from '../https-lab.ts';
 import { MOCK_BROKER } from '../kafka-mock.ts';
 import { writePreset } from '../preset-lab.ts';
@@ -291,7 +291,7 @@ export const FEATURES: readonly Feature[] = [
       host.run([
         'sh',
         '-c',
-        `iptables -N DOCKER-USER; iptables -I DOCKER-USER -d ${WORLD} -p tcp --dport 81 -j DROP`,
+        `iptables -N ${USER_CHAIN}; iptables -I ${USER_CHAIN} -d ${WORLD} -p tcp --dport 81 -j DROP`,
       ]),
     allows: { 'another port': passes('near', `http://${WORLD}/`) },
     denies: {
