@@ -158,6 +158,7 @@ export class Ipam {
 
   /**
    * Calls `use` with a free IPv4 subnet, which no other host chooses meanwhile. Resolves to false if there is none.
+   * Rejects if the shared store is not reachable.
    */
   async withFreeSubnet(use: (subnet: string) => Promise<void>): Promise<boolean> {
     const candidates = (avoid: readonly string[]): Iterable<string> =>

@@ -36,7 +36,7 @@ export class SubnetClaims {
   /** The claimed subnets that their callers have not put to use yet. */
   readonly #reserved = new Set<string>();
   readonly #lock = new KeyedLock();
-  /** The number of calls of `withSubnet` that have not ended. */
+  /** The number of calls of `forNetwork` and `withSubnet` that have not ended. */
   #running = 0;
   #lastRequestAt = -Infinity;
 
@@ -51,32 +51,47 @@ export class SubnetClaims {
     return this.#running > 0 || this.#clock.now() - this.#lastRequestAt < NEXT_NETWORK_MS;
   }
 
-  /** Like `withSubnet`, for the first subnet of a new network. */
+  /**
+   * Claims the first subnet of a new network and calls `use` with it. Calls it without one if none is free or the shared
+   * store does not answer.
+   */
   forNetwork<T>(candidates: Candidates, use: (subnet?: string) => Promise<T>): Promise<T> {
     this.requests++;
-    return this.withSubnet(candidates, use).finally(() => (this.#lastRequestAt = this.#clock.now()));
+    const claiming =
+      this.#shared.isConnected === false ? Promise.resolve(undefined) : this.#claimInTurn(candidates);
+    const isLate = sleep(CLAIM_MS, undefined, { ref: false });
+    const using = Promise.race([claiming.catch(() => undefined), isLate]).then(use);
+    return this.#reserveDuring(claiming, using).finally(() => (this.#lastRequestAt = this.#clock.now()));
   }
 
   /**
-   * Claims a subnet and calls `use` with it. Calls it without one if none is free or the shared store does not answer.
+   * Claims a subnet and calls `use` with it, however slow the shared store is. Calls it without one only if none is free.
+   * Rejects if the store is not reachable.
    */
-  async withSubnet<T>(candidates: Candidates, use: (subnet?: string) => Promise<T>): Promise<T> {
-    this.#running++;
-    const claiming =
-      this.#shared.isConnected === false ? undefined : this.#lock.run('', () => this.#claim(candidates));
-    try {
-      const isLate = sleep(CLAIM_MS, undefined, { ref: false });
-      return await use(await Promise.race([claiming?.catch(() => undefined), isLate]));
-    } finally {
-      this.#running--;
-      claiming?.then((subnet) => this.#reserved.delete(subnet ?? '')).catch(() => {});
-    }
+  withSubnet<T>(candidates: Candidates, use: (subnet?: string) => Promise<T>): Promise<T> {
+    const claiming = this.#claimInTurn(candidates);
+    return this.#reserveDuring(claiming, claiming.then(use));
   }
 
   /** Releases the subnets that this host does not use. Rejects if the shared store is not reachable. */
   async releaseUnused(isUsed: (subnet: string) => boolean): Promise<void> {
     const isUnused = (subnet: string): boolean => this.#running === 0 && !isUsed(subnet);
     if (this.#claims.of(RANGE).some(isUnused)) await this.#claims.release(RANGE, isUnused);
+  }
+
+  /** Keeps the subnet of `claiming` from other callers and from `releaseUnused` until `using` has ended. */
+  async #reserveDuring<T>(claiming: Promise<string | undefined>, using: Promise<T>): Promise<T> {
+    this.#running++;
+    try {
+      return await using;
+    } finally {
+      this.#running--;
+      claiming.then((subnet) => this.#reserved.delete(subnet ?? '')).catch(() => {});
+    }
+  }
+
+  #claimInTurn(candidates: Candidates): Promise<string | undefined> {
+    return this.#lock.run('', () => this.#claim(candidates));
   }
 
   async #claim(candidates: Candidates): Promise<string | undefined> {

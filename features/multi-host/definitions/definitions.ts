@@ -155,8 +155,5 @@ export function answerRequests(networks: Networks, shared: ClusterNetworks, subn
   networks.onSpanRequest.add((request) => shared.check(request));
   networks.onClusterCheck.add(() => shared.hasNetworks);
   networks.onSliceRequest.add((id) => shared.settled(id));
-  networks.onFull.add(async (id, full) => {
-    const network = shared.list().find((each) => each.id === id);
-    return network !== undefined && subnets.grow(network, full);
-  });
+  networks.onFull.add((id, full) => subnets.grow(id, full));
 }

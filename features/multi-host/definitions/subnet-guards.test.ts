@@ -19,7 +19,7 @@ interface Host {
 
 /** Returns a host whose network has the unused subnet `OWN`, which weir has chosen. */
 function hostWith({ network: change, ipam, others = [] }: Host = {}) {
-  const [shared, steps, network] = [memoryStore(), [] as string[], { pools: [OWN], ...change }];
+  const [shared, steps, network] = [memoryStore(), [] as string[], { name: 'shop', pools: [OWN], ...change }];
   const options = sketchOf<NetworkSubnetsOptions>({
     shared,
     networks: {
@@ -86,19 +86,27 @@ test('only a network with an IPv4 subnet and without an address range can grow, 
 
 test('a network neither follows nor changes the record of another network with its name', async () => {
   const { subnets, shared, steps } = hostWith({ network: { pools: [OWN, '10.210.3.0/24'] } });
-  assert.equal(await subnets.grow(COMMON, []), false);
+  assert.equal(await subnets.grow('n', []), false);
   await subnets.compare(COMMON, specOf('shop', OWN));
   const other = { ...specOf('shop', SHARED), further: [FURTHER] };
   await shared.put('networks/shop', other);
-  assert.deepEqual([await subnets.compare(COMMON, other), await subnets.grow(COMMON, [])], [[], false]);
+  assert.deepEqual([await subnets.compare(COMMON, other), await subnets.grow('n', [])], [[], false]);
   await subnets.compare(COMMON, specOf('shop', OWN));
   assert.deepEqual([steps, (await shared.get('networks/shop'))?.value], [[], other]);
+});
+
+test('a network whose name is not known yet follows the record that has its subnet', async () => {
+  const { subnets, shared, steps } = hostWith({ network: { name: undefined } });
+  await shared.put('networks/other', { ...specOf('other', SHARED), further: ['10.210.3.0/24'] });
+  await shared.put('networks/shop', { ...specOf('shop', OWN), further: [FURTHER] });
+  await subnets.grow('n', [OWN]);
+  assert.deepEqual(steps, [`${OWN} + ${FURTHER}`]);
 });
 
 test('a full network does not grow if no subnet is free', async () => {
   const { subnets, shared } = hostWith();
   await shared.put('networks/shop', specOf('shop', OWN));
-  assert.equal(await subnets.grow(COMMON, [OWN]), false);
+  assert.equal(await subnets.grow('n', [OWN]), false);
 });
 
 test('only another host that has the network without its further subnet is reported', async () => {

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { syncBuiltinESMExports } from 'node:module';
+import { test, type TestContext } from 'node:test';
+import timers from 'node:timers/promises';
 import { cidrsOverlap, parseCidr, prefixAround } from '../../../base/core/index.ts';
 import { longTest } from '../../../base/core/long.test-support.ts';
 import type { Store } from '../../../base/kvstore/index.ts';
@@ -21,6 +23,16 @@ async function fullNetwork(subnet = FIRST, more: Partial<SharedNetwork> = {}): P
   for (let last = 0; last < 256; last += 32)
     await shared.put(`claims/${subnet} ${subnet.replace('0/24', `${last}/27`)}`, { id: 'old', name: 'old' });
   return shared;
+}
+
+/** Makes every `setTimeout` of node:timers/promises end at once, so that the shared store is slower than any limit. */
+function skipWaits(context: TestContext): void {
+  const { mock } = context.mock.method(timers, 'setTimeout', async () => {});
+  syncBuiltinESMExports();
+  context.after(() => {
+    mock.restore();
+    syncBuiltinESMExports();
+  });
 }
 
 test('hosts that create two networks at once, in any order, give each name one subnet of its own', async () => {
@@ -113,6 +125,28 @@ test('hosts that find a network of 0.4.0 full at once add one subnet, which all 
   await idle!.compare();
   assert.deepEqual(idle!.networks.list()[0]?.pools, [FIRST, ...further]);
   assert.ok(!('further' in idle!.named('shop')[0]!));
+});
+
+test('a full network grows however long the claim of its further subnet takes', async (context) => {
+  const host = await openHost('a', await fullNetwork());
+  await host.compare();
+  skipWaits(context);
+  assert.equal(await host.run('shop'), '10.210.2.2/24');
+});
+
+test('a network is not called full if the shared store fails during its growth', async (context) => {
+  const shared = await fullNetwork();
+  const host = await openHost('a', shared);
+  await host.compare();
+  context.mock.method(shared, 'create', () => Promise.reject(new Error('not reachable')));
+  await assert.rejects(host.run('shop'), /not reachable/);
+});
+
+test("a full network grows before this host has compared it with the cluster's", async (context) => {
+  const host = await openHost('a', await fullNetwork());
+  await host.docker.create(specOf('shop', FIRST));
+  context.mock.method(host.cluster, 'settled', async () => {}); // as after its timeout
+  assert.equal(await host.run('shop'), '10.210.2.2/24');
 });
 
 test('a host writes the further subnets again that the record has lost', async () => {

@@ -11,7 +11,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { describeError, ipFamily, KeyedLock, UserError } from '../../../base/core/index.ts';
-import type { Store } from '../../../base/kvstore/index.ts';
+import type { Entry, Store } from '../../../base/kvstore/index.ts';
 import { NETWORKS, type Nodes } from '../../../cluster/index.ts';
 import type { Ipam } from '../../../ipam/index.ts';
 import {
@@ -116,13 +116,13 @@ export class NetworkSubnets {
    * Gives a network an IPv4 subnet other than the `full` ones: one that another host has added, or a new one. Resolves
    * to false if it cannot grow. Rejects if the shared store is not reachable.
    */
-  grow({ id, name }: Common, full: readonly string[]): Promise<boolean> {
+  grow(id: string, full: readonly string[]): Promise<boolean> {
     const { shared, networks, ipam } = this.#options;
     return this.#growing.run(id, async () => {
       for (;;) {
-        const entry = await shared.get(NETWORKS + name);
-        const spec = entry?.value as SharedNetwork | undefined;
-        if (entry === undefined || spec === undefined || !this.#isOf(id, spec)) return false;
+        const entry = await this.#findRecord(id);
+        if (entry === undefined) return false;
+        const spec = entry.value as SharedNetwork;
         await this.#follow(id, spec);
         if (usedSubnets(networks.get(id), 4).some((subnet) => !full.includes(subnet))) return true;
         if (!this.canGrow(id, spec)) return false;
@@ -134,6 +134,19 @@ export class NetworkSubnets {
         if (!isFree) return false;
       }
     });
+  }
+
+  /**
+   * Reads the cluster's record of a network. A container may need it before this host has compared the network with the
+   * cluster's, and even before Docker has told its name.
+   */
+  async #findRecord(id: string): Promise<Entry | undefined> {
+    const { shared, networks } = this.#options;
+    const name = networks.find(id)?.name;
+    const entries = name === undefined ? await shared.list(NETWORKS) : [await shared.get(NETWORKS + name)];
+    return entries.find(
+      (entry) => entry?.value !== undefined && this.#isOf(id, entry.value as SharedNetwork),
+    );
   }
 
   /** Whether a network of this host has the first subnets of a record. */
