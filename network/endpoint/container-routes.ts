@@ -2,7 +2,7 @@
  * Decides which routes a container needs inside its network namespace. A default route is not always enough: a
  * container can be on several networks, also of other drivers, but only one of them provides that route. Docker adds
  * the routes that weir returns from Join, the call that connects a container to a network. Later changes are made
- * directly in the namespace.
+ * directly in the namespace. One that fails, or comes before dockerd has set up the interface, stays "due" and is repeated.
  *
  * There are three kinds of additional routes:
  * - A container reaches its own subnet on-link, without a gateway. If its network has further subnets, static on-link
@@ -25,6 +25,7 @@ import {
   describeError,
   type Family,
   ipFamily,
+  Listeners,
   type Log,
   parseCidr,
 } from '../../base/core/index.ts';
@@ -38,6 +39,8 @@ export interface ContainerRoutesOptions {
   routing: SandboxRouting;
   /** Returns the ranges of other clusters. Default: none. */
   meshRanges?: () => readonly string[];
+  /** Whether the network namespace of a sandbox still exists. Default: it does. */
+  hasNamespace?: (sandbox: string) => boolean;
   log: Log;
   /** Monotonic milliseconds. */
   now: () => number;
@@ -58,9 +61,15 @@ export interface FamilyRouting {
 }
 
 export class ContainerRoutes {
+  /** Called when it is worth updating the containers of `due` at once. */
+  readonly onDue = new Listeners();
   readonly #options: ContainerRoutesOptions;
   /** Endpoints whose interfaces dockerd configures, with the time of the Join. */
   readonly #starting = new Map<Endpoint, number>();
+  /** Endpoints that may lack routes. */
+  readonly #due = new Set<Endpoint>();
+  /** The destinations in each endpoint's Join response. */
+  readonly #ofJoin = new WeakMap<Endpoint, string[]>();
 
   constructor(options: ContainerRoutesOptions) {
     this.#options = options;
@@ -72,7 +81,12 @@ export class ContainerRoutes {
     const gatewaysOfOthers = others
       .flatMap((other) => this.#familyRouting(other, others, true))
       .map(({ gateway }) => gateway);
-    return this.#familyRouting(endpoint, [...others, endpoint], hasJoinedAll).map((family) => {
+    const families = this.#familyRouting(endpoint, [...others, endpoint], hasJoinedAll);
+    this.#ofJoin.set(
+      endpoint,
+      families.flatMap(({ routes }) => routes.destinations),
+    );
+    return families.map((family) => {
       const needsGatewayRoute = !isOnLink(family, endpoint) && !gatewaysOfOthers.includes(family.gateway);
       const mesh = this.#meshRoutes(endpoint, ipFamily(family.routes.address), others);
       return { ...family, ...(needsGatewayRoute && { needsGatewayRoute }), ...(mesh && { mesh }) };
@@ -89,24 +103,33 @@ export class ContainerRoutes {
    */
   update(members: Endpoint[], joining?: Endpoint): void {
     const all = joining === undefined ? members : [...members, joining];
-    const sandbox = members[0]?.sandbox;
-    for (const member of members) delete member.routeProblem;
-    const note = (reason: string): void => noteProblem(members, reason);
-    this.#attempt(members, () => this.#setMeshRoutes(members), note);
-    this.#attempt(members, () => this.#setReplyRoutes(members), note);
-    const wanted = members
-      .flatMap((member) => this.#familyRouting(member, all, true))
-      .map(({ routes }) => routes)
-      .filter(({ gateway, destinations }) => gateway !== undefined || destinations.length > 0);
-    if (sandbox === undefined || wanted.length === 0) return;
-    this.#attempt(
+    let lacksInterface = false;
+    const failure = this.#attempt(
       members,
-      () => {
-        this.#options.routing.set(sandbox, wanted);
-        this.#useLocalMtu(members);
-      },
-      note,
+      () => this.#setMeshRoutes(members),
+      () => this.#setReplyRoutes(members),
+      () => void (lacksInterface = !this.#setStaticRoutes(members, all)),
     );
+    for (const member of members) delete member.routeProblem;
+    if (failure !== undefined) this.#noteProblem(members, failure);
+    else if (lacksInterface) this.#markDue(members);
+    else for (const member of members) this.#due.delete(member);
+  }
+
+  /** Marks restored endpoints as due if their networks have grown, because the agent may have ended before their update. */
+  restore(endpoints: Endpoint[]): void {
+    const hasGrown = ({ networkId }: Endpoint): boolean => {
+      const families = this.#options.networks.find(networkId)?.pools.map(ipFamily) ?? [];
+      return new Set(families).size < families.length;
+    };
+    const grown = endpoints.filter((endpoint) => !lacksOnLinkSubnet(endpoint) && hasGrown(endpoint));
+    this.#markDue(grown.filter(({ sandbox = '' }) => this.#options.hasNamespace?.(sandbox) !== false));
+  }
+
+  /** Returns the endpoints whose containers need another `update`. */
+  due(): Endpoint[] {
+    for (const endpoint of this.#due) if (endpoint.state !== 'joined') this.#due.delete(endpoint);
+    return [...this.#due];
   }
 
   /** Returns whether the container is on a network of another driver, which may provide its default route. */
@@ -136,16 +159,50 @@ export class ContainerRoutes {
    */
   complete(members: Endpoint[]): void {
     for (const member of members) this.#starting.delete(member);
-    this.#attempt(members, () => {
-      this.#useLocalMtu(members);
-      this.#setReplyRoutes(members);
-    });
-    const joined = members.filter(({ state }) => state === 'joined');
-    this.#attempt(
-      joined,
-      () => this.#setMeshRoutes(joined),
-      (reason) => noteProblem(joined, reason),
+    const reason = this.#attempt(
+      members,
+      () => this.#useLocalMtu(members),
+      () => this.#setReplyRoutes(members),
     );
+    if (reason !== undefined) this.#markDue(members);
+    const joined = members.filter(({ state }) => state === 'joined');
+    const failure = this.#attempt(joined, () => this.#setMeshRoutes(joined));
+    if (failure !== undefined) this.#noteProblem(joined, failure);
+    if (joined.some((member) => this.#due.has(member))) this.onDue.emit();
+  }
+
+  #noteProblem(members: Endpoint[], reason: string): void {
+    for (const member of members) member.routeProblem = problemText(reason);
+    this.#markDue(members);
+  }
+
+  #markDue(members: Endpoint[]): void {
+    const before = this.#due.size;
+    for (const member of members) this.#due.add(member);
+    if (this.#due.size > before) this.onDue.emit();
+  }
+
+  /**
+   * Sets the static routes of `members` in a container that has the endpoints `all`. Returns false if a route to a
+   * further subnet has to wait for its interface.
+   */
+  #setStaticRoutes(members: Endpoint[], all: Endpoint[]): boolean {
+    const sandbox = members[0]?.sandbox;
+    const wanted = members
+      .flatMap((member) =>
+        this.#familyRouting(member, all, true).map(({ routes }) => this.#withoutJoin(member, routes)),
+      )
+      .filter(({ gateway, destinations }) => gateway !== undefined || destinations.length > 0);
+    if (sandbox === undefined || wanted.length === 0) return true;
+    const hasInterfaces = this.#options.routing.set(sandbox, wanted);
+    this.#useLocalMtu(members);
+    return hasInterfaces || wanted.every(({ gateway }) => gateway !== undefined);
+  }
+
+  /** Leaves the on-link routes of the Join response to dockerd, which fails to start the container if one exists already. */
+  #withoutJoin(endpoint: Endpoint, routes: SandboxRoutesBy): SandboxRoutesBy {
+    const ofJoin = routes.gateway === undefined ? (this.#ofJoin.get(endpoint) ?? []) : [];
+    return { ...routes, destinations: routes.destinations.filter((each) => !ofJoin.includes(each)) };
   }
 
   /**
@@ -210,17 +267,20 @@ export class ContainerRoutes {
     );
   }
 
-  #attempt([member]: Endpoint[], change: () => void, onFailure?: (reason: string) => void): void {
-    try {
-      change();
-    } catch (error) {
+  /** Tries all changes. Returns the reason of the last failure, and logs it unless it is the container's known problem. */
+  #attempt([member]: Endpoint[], ...changes: (() => void)[]): string | undefined {
+    let reason: string | undefined;
+    for (const change of changes)
+      try {
+        change();
+      } catch (error) {
+        reason = describeError(error);
+      }
+    if (reason !== undefined && member?.routeProblem !== problemText(reason)) {
       const container = member?.container?.name ?? member?.sandbox;
-      this.#options.log.warn('cannot update the routes of a container', {
-        container,
-        reason: describeError(error),
-      });
-      onFailure?.(describeError(error));
+      this.#options.log.warn('cannot update the routes of a container', { container, reason });
     }
+    return reason;
   }
 
   /**
@@ -268,8 +328,8 @@ export class ContainerRoutes {
   }
 }
 
-function noteProblem(members: Endpoint[], reason: string): void {
-  for (const member of members) member.routeProblem = `cannot update its routes: ${reason}`;
+function problemText(reason: string): string {
+  return `cannot update its routes: ${reason}`;
 }
 
 /** Returns whether the gateway is reachable through the endpoint's subnet or an on-link route. */

@@ -82,6 +82,8 @@ export class Endpoints {
   readonly onWaiting = new Listeners();
   /** Called when the container of an endpoint is known, also after a restart. */
   readonly onContainer = new Listeners<[Pick<Endpoint, 'networkId' | 'runtime'>, containerId: string]>();
+  /** Called when `retryRoutes` has work. */
+  readonly onRoutesDue: Listeners;
   readonly #options: EndpointsOptions;
   readonly #table: EndpointTable;
   readonly #sandboxes: Sandboxes;
@@ -99,6 +101,7 @@ export class Endpoints {
     this.#table = new EndpointTable(options);
     this.#sandboxes = new Sandboxes(options, this.#table);
     this.#routes = new ContainerRoutes(options);
+    this.onRoutesDue = this.#routes.onDue;
     this.#finder = new ContainerFinder(options, this.#table, (id, name) => this.setNetworkName(id, name));
     this.#steps = new Steps(options.log);
     const persist = (endpoint: Endpoint): Promise<unknown> => this.#table.persist(endpoint);
@@ -206,6 +209,7 @@ export class Endpoints {
         () => this.#updateOwners(sandbox),
         this.#table.members(sandbox),
       );
+    this.#routes.restore(endpoints.filter(isOnWeirNetwork));
   }
 
   /**
@@ -251,6 +255,12 @@ export class Endpoints {
   /** Completes the routes of containers that are starting. Must be called after a change of links on this host. */
   completeRoutes(): void {
     this.#routes.completeStarting();
+  }
+
+  /** Repeats the updates of routes that have failed or have come too early. Resolves to whether none is left. */
+  async retryRoutes(): Promise<boolean> {
+    for (const sandbox of listSandboxes(this.#routes.due())) await this.#updateRoutes(sandbox);
+    return this.#routes.due().length === 0;
   }
 
   /** Returns the sandboxes of the containers on mesh networks. */

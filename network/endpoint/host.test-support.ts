@@ -136,7 +136,7 @@ export class FakeRouting implements SandboxRouting {
   /** Gateways by the address from which replies leave through them. */
   readonly replies = new Map<string, string>();
 
-  set(_sandbox: string, wanted: readonly SandboxRoutesBy[]): void {
+  set(_sandbox: string, wanted: readonly SandboxRoutesBy[]): boolean {
     for (const { address, gateway, destinations } of wanted)
       for (const destination of destinations) this.add(destination, address, gateway);
     for (const { address, gateway, destinations } of wanted)
@@ -144,6 +144,7 @@ export class FakeRouting implements SandboxRouting {
         const isBy = gateway !== undefined && route.endsWith(`via ${gateway} dev ${address}`);
         if (isBy && !destinations.includes(destination)) this.routes.delete(destination);
       }
+    return true;
   }
 
   useLocalMtu(): void {}

@@ -15,6 +15,7 @@ const RANGES = ['10.64.0.0/16', 'fd64::/48'];
 class Recorder implements SandboxRouting {
   calls: Record<string, Partial<Record<Step, unknown>>> = {};
   failing: Step | undefined;
+  hasInterfaces = true;
   readonly set = this.#record('set');
   readonly useLocalMtu = this.#record('useLocalMtu');
   readonly setMeshRoutes = this.#record('setMeshRoutes');
@@ -28,9 +29,10 @@ class Recorder implements SandboxRouting {
   }
 
   #record(step: Step) {
-    return (sandbox: string, first: unknown, ...more: unknown[]): void => {
+    return (sandbox: string, first: unknown, ...more: unknown[]): boolean => {
       if (this.failing === step) throw new Error(`${step} fails`);
       (this.calls[sandbox] ??= {})[step] = more.length > 0 ? [first, ...more] : first;
+      return this.hasInterfaces;
     };
   }
 }
@@ -95,6 +97,56 @@ test('the containers of a network get a route to a subnet by which it grows, and
   assert.deepEqual(routing.take(), {});
 });
 
+const FURTHER = '10.0.4.0/24';
+const TO_FURTHER = [{ address: '10.0.0.2', destinations: [FURTHER] }];
+
+test('a container whose interface is down when its network grows gets the route later, and its problem ends', async () => {
+  const { endpoints, join, routing } = await setUp();
+  await join('web', 'app');
+  routing.failing = 'set';
+  await endpoints.addSubnets('app', [FURTHER]);
+  assert.equal(await endpoints.retryRoutes(), false);
+  assert.equal(endpoints.list()[0]?.problem, 'cannot update its routes: set fails');
+  routing.failing = undefined;
+  assert.equal(await endpoints.retryRoutes(), true);
+  assert.deepEqual([routing.take()['web']?.set, endpoints.list()[0]?.problem], [TO_FURTHER, undefined]);
+});
+
+test('a container that has no interface yet when its network grows gets the route later, once', async () => {
+  const { endpoints, join, routing } = await setUp();
+  await join('web', 'app');
+  routing.hasInterfaces = false;
+  await endpoints.addSubnets('app', [FURTHER]);
+  assert.deepEqual([await endpoints.retryRoutes(), endpoints.list()[0]?.problem], [false, undefined]);
+  routing.take();
+  routing.hasInterfaces = true;
+  await endpoints.retryRoutes();
+  assert.deepEqual(routing.take()['web']?.set, TO_FURTHER);
+  await endpoints.retryRoutes();
+  assert.deepEqual(routing.take(), {});
+});
+
+test('the routes to further subnets that Join has returned are left to dockerd', async () => {
+  const { endpoints, join, routing } = await setUp();
+  await endpoints.addSubnets('app', ['10.0.3.0/24']);
+  await join('web', 'app');
+  await endpoints.addSubnets('app', [FURTHER]);
+  assert.deepEqual(routing.take()['web']?.set, TO_FURTHER);
+});
+
+test('after a restart, only the living containers of a network that has grown get their routes again', async () => {
+  const { host, join, routing } = await setUp();
+  await join('web', 'app');
+  await join('cache', 'db');
+  await join('dead', 'app');
+  await host.networks.extend('app', FURTHER);
+  const next = fakeHost(host.records, undefined, { routing, hasNamespace: (sandbox) => sandbox !== 'dead' });
+  await next.networks.load();
+  await next.endpoints.restore();
+  await next.endpoints.retryRoutes();
+  assert.deepEqual(routing.take(), { web: { set: TO_FURTHER, useLocalMtu: ['10.0.0.1', 'fd00::1'] } });
+});
+
 test('only the first mesh network of a container with an address of a family has the routes to other clusters', async () => {
   const { join } = await setUp();
   const meshOf = async (network: Name, isDual: boolean): Promise<unknown> =>
@@ -146,6 +198,9 @@ test('a change of the ranges updates the containers on mesh networks, and fails 
   routing.failing = 'setMeshRoutes';
   endpoints.started('id-of-web');
   assert.equal(endpoints.list()[0]?.problem, problem);
+  routing.failing = undefined;
+  await endpoints.retryRoutes();
+  assert.equal(endpoints.list()[0]?.problem, undefined);
 });
 
 test("a container gets routes for replies only while it is also on another driver's network", async () => {
@@ -162,6 +217,16 @@ test("a container gets routes for replies only while it is also on another drive
   await endpoints.foreignNetwork('id-of-web', 'bridge', false);
   assert.deepEqual([routing.take(), mixed()], [{}, [false, false, false]]);
   assert.deepEqual(endpoints.containers()[0]?.networks, ['app']);
+});
+
+test('routes for replies that fail when a container has started are set later', async () => {
+  const { endpoints, join, routing } = await setUp();
+  await join('web', 'app', { configured: ['app', 'bridge'] });
+  routing.failing = 'setReplyRoutes';
+  endpoints.started('id-of-web');
+  routing.failing = undefined;
+  await endpoints.retryRoutes();
+  assert.deepEqual(routing.take()['web']?.setReplyRoutes, [{ address: '10.0.0.2', gateway: '10.0.0.1' }]);
 });
 
 test('a container gets its routes when its labels arrive late', async () => {

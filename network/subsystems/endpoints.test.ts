@@ -69,3 +69,16 @@ test("a starting container's namespace is visited after a change of links, and a
   datapath.onLinkChange.emit();
   assert.deepEqual([visited, (await openNode(t, store)).visited], [['web'], ['web']]);
 });
+
+test('a task looks for the interface of a container that lacks a route each second, until the container leaves', async (t) => {
+  const { run, endpoints, supervisor } = await openNode(t);
+  const task = [...supervisor.tasks].find(({ name }) => name === 'update the routes of containers')!;
+  const nextDelay = async (): Promise<unknown> => task.run(t.signal, () => {});
+  await run('web');
+  await endpoints.addSubnets('app', ['10.210.4.0/24']);
+  assert.deepEqual([await nextDelay(), await nextDelay(), supervisor.wakeUps], [1_000, 1_000, 1]);
+  endpoints.started('id-of-web');
+  assert.equal(supervisor.wakeUps, 2);
+  await endpoints.leave('web');
+  assert.equal(await nextDelay(), undefined);
+});

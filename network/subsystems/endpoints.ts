@@ -3,7 +3,14 @@
  * (../endpoint/) manages the endpoints. This file only wires that class to the store, the identities, the datapath, the
  * services and the extensions of features. When the agent starts, it restores the endpoints of running containers.
  */
-import { BugError, type Comparison, monotonicClock } from '../../base/core/index.ts';
+import {
+  BugError,
+  type Comparison,
+  monotonicClock,
+  type Subsystem,
+  type Supervisor,
+  type Task,
+} from '../../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
 import { LabelFilter } from '../../base/identity/index.ts';
 import { Claims, type Datapath, SandboxRoutes } from '../datapath/index.ts';
@@ -23,6 +30,8 @@ import { identitiesSubsystem } from './identities.ts';
 import { networksSubsystem } from './networks.ts';
 import { policySubsystem } from './policy.ts';
 import { servicesSubsystem } from './services.ts';
+
+const RETRY_ROUTES_MS = 1_000;
 
 /**
  * Provides one `Runtime` for the containers of all runtimes. Subsystems that need only this one work with any runtime.
@@ -90,9 +99,22 @@ export const endpointsSubsystem = defineSubsystem({
       status: { endpoints: () => endpointsStatus(endpoints) },
       comparisons: compareMaps(datapath),
       restore: () => datapath.restoreEndpoints(() => endpoints.restore()),
+      ...retryingRoutes(endpoints, inputs.supervisor),
     };
   },
 });
+
+/** Returns the steps of a task that runs only while a container lacks routes. */
+function retryingRoutes(endpoints: Endpoints, supervisor: Supervisor): Pick<Subsystem, 'serve' | 'close'> {
+  let task: Task | undefined;
+  endpoints.onRoutesDue.add(() => task?.wake());
+  const run = async (): Promise<number | undefined> =>
+    (await endpoints.retryRoutes()) ? undefined : RETRY_ROUTES_MS;
+  return {
+    serve: () => void (task = supervisor.start({ name: 'update the routes of containers', run })),
+    close: () => task?.stop(),
+  };
+}
 
 /**
  * Returns the checks that find and repair missing published ports and wrong identities in the BPF maps. The nftables

@@ -76,7 +76,8 @@ export async function openNode(t: TestContext, store = memoryStore(), extensions
   const services = Object.assign(new FakeMembership(), { open: async () => steps.push('open services') });
   const runtime = { namespaceOf: (sandbox: string): undefined => void visited.push(sandbox) };
   const inputs = { config, log, store, extensions, services, runtime, ipam: { assign() {} } };
-  Object.assign(inputs, { networks: host.networks, identities: host.identities });
+  const supervisor = new ManualSupervisor();
+  Object.assign(inputs, { networks: host.networks, identities: host.identities, supervisor });
   const opened: Subsystem[] = [];
   const open = async <Provided>(definition: SubsystemDefinition<Provided>): Promise<Provided> => {
     const subsystem = await openSubsystem(definition, inputs);
@@ -96,7 +97,7 @@ export async function openNode(t: TestContext, store = memoryStore(), extensions
   for (const step of ['restore', 'serve'] as const) for (const subsystem of opened) await subsystem[step]?.();
   return {
     ...{ store, rig, datapath, policyLabels, guests, policy, revisions, endpoints, services },
-    ...{ steps, warnings, visited },
+    ...{ steps, warnings, visited, supervisor },
     /** Starts a container. Its name is also the key of its endpoint and its sandbox. */
     async run(name: string, labels: Record<string, string> = {}): Promise<void> {
       const ids = { networkId: 'app', endpointId: name };

@@ -98,7 +98,7 @@ export function driverRig() {
     ...common,
     runtime: { identify, containerIn: () => Promise.resolve(undefined) },
     routing: {
-      set: () => undefined,
+      set: () => true,
       setMeshRoutes: () => undefined,
       setReplyRoutes: () => undefined,
       useLocalMtu: () => undefined,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import test from 'node:test';
 import { hasChecksumOffload, inNetworkNamespace, setChecksumOffload } from '../../base/kernel/index.ts';
-import { ContainerInterfaces, type Endpoint } from '../../network/datapath/index.ts';
+import { ContainerInterfaces, type Endpoint, SandboxRoutes } from '../../network/datapath/index.ts';
 import { Sandbox } from './sandbox.ts';
 import { scratchVeth } from './scratch.ts';
 
@@ -47,4 +47,17 @@ test('turns on the checksum offload of an interface before and after it has move
   );
   sandbox.ip('link', 'delete', 'eth0');
   restore(sandbox.namespace);
+});
+
+test('a route in a container is not reported as set before its interface exists and is up', async () => {
+  await using sandbox = await Sandbox.open();
+  const set = (path?: string): boolean =>
+    new SandboxRoutes(() => path).set('web', [{ address: OTHER, destinations: ['10.0.4.0/24'] }]);
+  assert.deepEqual([set(), set(sandbox.namespace)], [false, false]);
+  sandbox.ip('link', 'add', 'eth0', 'type', 'veth', 'peer', 'eth1');
+  sandbox.ip('address', 'add', `${OTHER}/24`, 'dev', 'eth0');
+  assert.throws(() => set(sandbox.namespace), { errno: 'ENETDOWN' });
+  sandbox.ip('link', 'set', 'eth0', 'up');
+  assert.equal(set(sandbox.namespace), true);
+  assert.match(sandbox.run(['ip', 'route']).stdout, /^10\.0\.4\.0\/24 dev eth0/m);
 });

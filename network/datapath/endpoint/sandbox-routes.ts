@@ -51,16 +51,18 @@ export class SandboxRoutes {
   }
 
   /**
-   * Adds missing routes, then removes other routes to the same gateways, except default routes. Does nothing if the
-   * namespace or the interface does not exist. Throws KernelError.
+   * Adds missing routes, then removes other routes to the same gateways, except default routes. Returns false if
+   * the namespace or one of the interfaces does not exist. Throws KernelError, also if an interface is down.
    */
-  set(sandbox: string, wanted: readonly SandboxRoutesBy[]): void {
+  set(sandbox: string, wanted: readonly SandboxRoutesBy[]): boolean {
+    let hasAll = false;
     this.#open(sandbox, (netlink) => {
       const interfaces = new Map(netlink.addresses().map(({ address, ifindex }) => [address, ifindex]));
       const present = wanted.flatMap(({ address, ...by }) => {
         const ifindex = interfaces.get(address);
         return ifindex === undefined ? [] : [{ ...by, ifindex }];
       });
+      hasAll = present.length === wanted.length;
       for (const { destinations, ...by } of present)
         for (const destination of destinations) netlink.addRoute({ ...by, destination });
       for (const { gateway, ifindex, destinations } of present) {
@@ -72,6 +74,7 @@ export class SandboxRoutes {
         for (const { destination } of others) netlink.deleteRoute({ destination, gateway, ifindex });
       }
     });
+    return hasAll;
   }
 
   /**
