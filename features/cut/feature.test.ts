@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '../../base/core/index.ts';
 import { mockConnections } from '../../base/kernel/connections.test-support.ts';
 import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 import { PolicyRepository } from '../../network/index.ts';
+import { openSubsystem } from '../../network/subsystems/node.test-support.ts';
 import { cutNames } from '../ps/index.ts';
 import { cutFeature } from './feature.ts';
 import { storeCuts } from './rules.ts';
@@ -14,24 +14,24 @@ interface Member {
   containerName: string;
 }
 type Membership = { join(member: Member): Promise<void> };
-type Definition = { name?: string; needs: Definition[]; open(inputs: object): Promise<unknown> };
+
+const cutsSubsystem = cutFeature.subsystems[0]!;
 
 test('a container that is renamed while it is cut is cut under its new name before it joins with that', async () => {
   const policy = new PolicyRepository({
     records: memoryStore(),
     target: { apply: () => {}, check: () => {} },
   });
-  const [memberships, steps] = [[] as ((next: Membership) => Membership)[], [] as string[]];
-  const [cuts] = cutFeature.subsystems as unknown as Definition[];
-  await cuts!.needs
-    .find(({ name }) => name === 'cuts of renamed containers')!
-    .open({
-      ...{ store: memoryStore(), log: silentLog, extensions: { memberships }, policy },
-      datapath: {
-        endpoints: { select: ([key]: string[]) => (key ? [{ owner: { containerName: key } }] : []) },
-      },
-      policyLabels: { follow: async () => void steps.push('follow') },
-    });
+  const memberships: ((next: Membership) => Membership)[] = [];
+  const steps: string[] = [];
+  const renames = cutsSubsystem.needs.find(({ name }) => name === 'cuts of renamed containers')!;
+  await openSubsystem(renames, {
+    ...{ store: memoryStore(), extensions: { memberships }, policy },
+    datapath: {
+      endpoints: { select: ([key]: string[]) => (key ? [{ owner: { containerName: key } }] : []) },
+    },
+    policyLabels: { follow: async () => void steps.push('follow') },
+  });
   const membership = memberships[0]!({
     join: async ({ containerName }) => void steps.push(`${containerName}: ${cutNames(policy.rules).join()}`),
   });
@@ -60,7 +60,7 @@ test("a cut ends its container's connections in the container, the proxy and the
   ]);
   const onStarting = { emit: context.mock.fn() };
   let complete: (cut: object) => Promise<unknown> = () => assert.fail('other hosts cannot ask');
-  await (cutFeature.subsystems as unknown as Definition[])[0]!.open({
+  await openSubsystem(cutsSubsystem, {
     ...{ onStarting, config: {}, extensions: { remoteContainers: {} }, hasDocker: () => false },
     questions: { handle: (_: string, answer: typeof complete) => (complete = answer) },
     endpoints: {
