@@ -2,7 +2,7 @@
  * Entry point of `weir cleanup`, which removes from a host everything that weir has created there. This file reads the
  * options, prints each change and sets the exit code; cleanup.ts does the removal.
  */
-import { describeError, UserError } from '../base/core/index.ts';
+import { describeError, helpMark, UserError } from '../base/core/index.ts';
 import { cleanUp } from './cleanup.ts';
 import { type HelpHeading, loadConfig } from './config/config.ts';
 
@@ -40,6 +40,6 @@ async function run(argv: string[]): Promise<unknown[]> {
 
 process.stdout.on('error', () => {}); // the removal continues if its reader has ended
 for (const error of await run(process.argv.slice(3)).catch((failure: unknown) => [failure])) {
-  process.stderr.write(`weir cleanup: ${describeError(error)}\n`);
+  process.stderr.write(`weir cleanup: ${describeError(error)}${helpMark(error)}\n`);
   process.exitCode = error instanceof UserError ? 2 : 1;
 }

@@ -3,7 +3,7 @@
  * that the host is not open in the meantime. It needs neither the agent nor its store.
  */
 import { join } from 'node:path';
-import { describeError, isListening, UserError } from '../base/core/index.ts';
+import { describeError, helpMark, isListening, UserError } from '../base/core/index.ts';
 import { BLOCK_FOLDER, loadAtBoot, StoredLists } from '../features/block/index.ts';
 import { gateAtBoot } from '../features/bridges/index.ts';
 import { savedContent, FirewallTable, readSaved, type SavedFirewall } from '../features/firewall/index.ts';
@@ -27,7 +27,9 @@ function parseFolders(argv: string[]): Folders | undefined {
     return 'help' in loaded ? undefined : loaded.config;
   } catch (error) {
     if (argv.length > 0) throw error;
-    process.stderr.write(`weir firewall-table: using the default folders: ${describeError(error)}\n`);
+    process.stderr.write(
+      `weir firewall-table: using the default folders: ${describeError(error)}${helpMark(error)}\n`,
+    );
     return {
       stateDir: String(SETTINGS['stateDir']?.fallback),
       runDir: String(SETTINGS['runDir']?.fallback),
@@ -75,7 +77,7 @@ async function report(step: () => Promise<string | undefined>): Promise<void> {
     const line = await step();
     if (line !== undefined) process.stdout.write(`${line}\n`);
   } catch (error) {
-    process.stderr.write(`weir firewall-table: ${describeError(error)}\n`);
+    process.stderr.write(`weir firewall-table: ${describeError(error)}${helpMark(error)}\n`);
     process.exitCode = error instanceof UserError ? 2 : 1;
   }
 }

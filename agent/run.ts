@@ -4,7 +4,15 @@
  * (code-cache.ts).
  */
 import { get } from 'node:http';
-import { createLog, describeError, type Log, readBuild, Supervisor, UserError } from '../base/core/index.ts';
+import {
+  createLog,
+  describeError,
+  helpMark,
+  type Log,
+  readBuild,
+  Supervisor,
+  UserError,
+} from '../base/core/index.ts';
 import { tuneAllocator, requireHost } from '../base/kernel/index.ts';
 import { type EarlyLoad, loadEarly } from '../bpf/index.ts';
 import { ONCE, takeTurn } from '../features/deadlines/index.ts';
@@ -123,7 +131,7 @@ export async function runAgent(argv: string[], script: CachedScript): Promise<Ag
     return await run(argv, script);
   } catch (error) {
     const reason = `weir agent: ${describeError(error)}`;
-    process.stderr.write(`${reason}\n`);
+    process.stderr.write(`${reason}${helpMark(error)}\n`);
     // dockerd's waiting calls get the reason too; otherwise they would hang on the socket that systemd keeps open
     const { refuseCalls } = await import('../driver/index.ts');
     await refuseCalls(reason);

@@ -1,5 +1,7 @@
 /** Creates and runs the program `weir`: its global option, and the exit code for each kind of error. */
 import { Command, CommanderError } from 'commander';
+// past the index: it would load the log
+import { helpMark } from '../core/help-mark.ts';
 import { DEFAULT_HOST } from './client.ts';
 import { CommandError, FAILED, USAGE } from './command-error.ts';
 import { type Context, createContext } from './context.ts';
@@ -20,14 +22,6 @@ export function addHostOption(program: Command): Command {
     '-H, --host <address>',
     `socket of the agent (default: $WEIR_SOCK, else ${DEFAULT_HOST})`,
   );
-}
-
-/** Returns the end of an error's line that leads to the explanation of its code; nothing if it has no code of weir. */
-function helpMark(error: unknown): string {
-  // Node's errors have codes too. A WeirError is recognized by a property, because its class would load the log.
-  const isOwn = error instanceof CommandError || (error instanceof Error && 'retryable' in error);
-  const code = isOwn && 'code' in error ? error.code : undefined;
-  return typeof code === 'string' && /^[A-Z][A-Z\d_]{2,}$/.test(code) ? ` [weir help ${code}]` : '';
 }
 
 /** Runs a command line and returns its exit code: 0 success, 1 failure or unhealthy agent, 2 wrong command line. */

@@ -19,6 +19,7 @@ export * from './errors.ts';
 export { NO_ANSWER } from './no-answer.ts';
 export * from './extension-point.ts';
 export * from './groups.ts';
+export { helpMark } from './help-mark.ts';
 export { HOST_CAPABILITIES, isSensitivePath, resolvePath } from './host-access.ts';
 export * from './installation.ts';
 export * from './ip-protocol.ts';

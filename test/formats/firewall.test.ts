@@ -3,7 +3,7 @@
  * Never edit the samples.
  */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import test from 'node:test';
 import { readChains } from '../../base/kernel/index.ts';
@@ -44,4 +44,9 @@ test('weir firewall-table loads the firewall of 0.3.0 with its set, and its bloc
     /\b443\b/,
   ])
     assert.match(table, part);
+});
+
+test('an error of weir firewall-table ends with the command that explains its code', () => {
+  const { stderr } = spawnSync(WEIR, ['firewall-table', 'unload'], { encoding: 'utf8' });
+  assert.match(stderr, /^weir firewall-table: .+ \[weir help USAGE]\n$/);
 });

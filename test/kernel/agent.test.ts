@@ -102,7 +102,7 @@ test('a failed start prints one line and leaves nothing behind, and the next one
   mkdirSync(corrupt);
   writeFileSync(join(corrupt, 'store.json'), 'no JSON');
   for (const [option, value, message] of variants([
-    ['state-dir', corrupt, /store\.json/],
+    ['state-dir', corrupt, /store\.json.* \[weir help [A-Z_]+]\n$/],
     ['state-dir', join(file, 'state'), /file/],
     ['bpffs', '/proc/nowhere/at/all', /bpffs/],
     ['run-dir', join(file, 'run'), /file/],

@@ -61,7 +61,7 @@ test('the state stays if Docker fails, and the other steps continue', async (hos
   await until('it listens', async () => existsSync(socket));
   const { code, stdout, stderr } = await host.attemptWeir('cleanup', '--docker-socket', socket);
   assert.equal(code, 1);
-  assert.match(stderr, /^weir cleanup: remove Docker.*full\n$/);
+  assert.match(stderr, /^weir cleanup: remove Docker.*full \[weir help DOCKER_NETWORKS_LEFT]\n$/);
   assert.match(stdout, /device weir0 removed/);
   assert.match(await host.weir('cleanup'), /Docker network one removed[^]*store\.json removed/);
 });
