@@ -84,8 +84,10 @@ const CHECK_MS = 1_000;
 
 /** The longest time for which a container waits until its new network is compared with the cluster's. */
 const SETTLE_MS = 10_000;
-/** The age at which a network without containers is no longer expected to get some at any moment. */
-const IDLE_MS = 5_000;
+/** The age up to which a network without a name is expected to get one. */
+const NAMELESS_MS = 5_000;
+/** The age at which an empty network may be replaced. A Compose that still creates its containers would miss it. */
+const IDLE_MS = 30_000;
 
 export class ClusterNetworks {
   readonly #options: ClusterNetworksOptions;
@@ -443,7 +445,7 @@ export class ClusterNetworks {
     const isNew = ({ id, name, isSpanned }: Network): boolean =>
       isSpanned === true &&
       name === undefined &&
-      networks.ageMs(id) < IDLE_MS &&
+      networks.ageMs(id) < NAMELESS_MS &&
       !this.list().some((each) => each.id === id);
     return creations.isCreating || networks.list().some(isNew);
   }

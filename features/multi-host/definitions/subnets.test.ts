@@ -76,8 +76,10 @@ test("a network that has adopted the cluster's subnet is replaced if it stays em
   await host.docker.create(specOf('shop'));
   await shared.put('networks/shop', specOf('shop', '10.210.9.0/24'));
   await host.compare();
-  assert.ok(host.cluster.isWaiting);
-  host.state.now = 5_000;
+  host.state.now = 29_000;
+  await host.compare();
+  assert.ok(host.cluster.isWaiting, 'a slow Compose may still use it');
+  host.state.now = 30_000;
   await host.compare();
   assert.deepEqual(host.named('shop')[0]?.IPAM.Config, [{ Subnet: '10.210.9.0/24' }]);
 });
