@@ -23,7 +23,7 @@ import {
   withRetries,
 } from '../../../cluster/index.ts';
 import { hasAddress, mdnsAddresses } from '../../../network/index.ts';
-import { removeStaleCopies } from '../definitions/networks.ts';
+import { removeStaleCopies } from '../definitions/stale-copies.ts';
 import { chooseAdvertisedAddress } from './advertised-address.ts';
 import { keepRequest } from './returning.ts';
 import type { Sources } from './sources.ts';

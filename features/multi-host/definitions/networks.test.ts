@@ -5,7 +5,8 @@ import type { DockerNetworkSpec, NetworkSpecs } from '../../../network/endpoint/
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import type { MultiHostOptions } from '../options.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
-import { ClusterNetworks, removeStaleCopies } from './networks.ts';
+import { ClusterNetworks } from './networks.ts';
+import { removeStaleCopies } from './stale-copies.ts';
 
 const SUBNET = '10.1.0.0/24';
 

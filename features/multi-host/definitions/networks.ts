@@ -513,25 +513,3 @@ export class ClusterNetworks {
     if (value !== undefined) this.#wanted?.set(key.slice(PREFIX.length), value as SharedNetwork);
   }
 }
-
-/**
- * Removes the copies of networks that a cluster does not have, before this host joins it and would publish them. Keeps
- * those with running containers. Never rejects.
- */
-export async function removeStaleCopies({
-  shared,
-  networks,
-  docker,
-  log,
-}: Pick<ClusterNetworksOptions, 'shared' | 'networks' | 'docker' | 'log'>): Promise<void> {
-  for (const { id, name, isSpanned } of networks.list())
-    try {
-      if (isSpanned !== true || name === undefined || (await shared.get(PREFIX + name)) !== undefined)
-        continue;
-      if (!(COPY_LABEL in (await docker.read(id)).Labels)) continue;
-      await docker.remove(id);
-      log.info('removed a network that the cluster does not have', { network: name });
-    } catch (error) {
-      log.warn('a network of a former cluster stays', { network: name ?? id, reason: describeError(error) });
-    }
-}
