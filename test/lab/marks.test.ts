@@ -20,6 +20,8 @@ const SUBNET = '10.210.79.0/24';
 const [OPEN, CLOSED] = ['10.210.79.2', '10.210.79.3'];
 const ACCEPT_OPEN = `FORWARD -s ${OUTSIDE} -d ${OPEN} -j ACCEPT`;
 const MULLVAD = 0x6d6f6c65;
+/** The bits of the mark that the filter can rely on. Without Docker's rules, weir borrows one there (docs/reference/host.md). */
+const IN_FILTER = NFTABLES_BACKEND ? 0xdfff_ffff : 0xffff_ffff;
 
 let segment: Lan | undefined;
 let outside: LabNamespace;
@@ -99,7 +101,7 @@ for (const [mark, priority] of VALUES) {
           'POSTROUTING -o lo -j CLASSIFY --set-class 1:10',
         ),
         // The host's rules, in the filter and after it, see the mark as it was set.
-        `iptables -I FORWARD -p tcp -m mark ! --mark ${mark} -j DROP`,
+        `iptables -I FORWARD -p tcp -m mark ! --mark ${(mark & IN_FILTER) >>> 0}/${IN_FILTER} -j DROP`,
         `iptables -t mangle -A POSTROUTING -p tcp -d ${SUBNET} -s ${OUTSIDE} -m mark ! --mark ${mark} -j DROP`,
       ]);
       await expectVerdicts(host);
