@@ -54,8 +54,9 @@ export class ReachRecords {
   find(test: TestFile): Reach | undefined {
     if (!this.#known.has(test)) {
       const file = this.#nearestFile(test);
-      if (file === undefined) return undefined;
-      this.#known.set(test, { file, reach: JSON.parse(readFileSync(file, 'utf8')) as Reach });
+      // A missing record is remembered too, because each fault asks for it.
+      if (file === undefined) this.#known.set(test, undefined);
+      else this.#known.set(test, { file, reach: JSON.parse(readFileSync(file, 'utf8')) as Reach });
     }
     return this.#known.get(test)?.reach;
   }
