@@ -1,9 +1,5 @@
 /** DNS over TCP: new connections of containers go to the agent, if it listens. */
 import assert from 'node:assert/strict';
-import { createSocket } from 'node:dgram';
-import { once } from 'node:events';
-import { createServer } from 'node:net';
-import { openAnyAddress } from '../../base/kernel/index.ts';
 import {
   ConfigFlag,
   decodeUnanswered,
@@ -17,25 +13,13 @@ import type { Packet } from '../support/packet.ts';
 import { caseOf, delivered, inOrder, leaving, packetFrom, packetTo, runCases } from './case.ts';
 import type { Case } from './case.ts';
 import * as dns from './dns-message.ts';
-import { enterOwnNamespace } from './own-namespace.ts';
+import { CURRENT } from './dns-sockets.ts';
 import { isolation } from './policy-entries.ts';
 import type { Rig } from './rig.ts';
-
-enterOwnNamespace();
 
 const INSIDE = '02:99:00:00:00:02';
 const FRONT = 2;
 const PORT = 40_000;
-/** BPF_F_CURRENT_NETNS: this test listens in the namespace of its devices. */
-const CURRENT = 0xffff_ffff;
-
-for (const family of [4, 6] as const) {
-  createSocket(family === 4 ? 'udp4' : 'udp6')
-    .unref()
-    .bind({ fd: openAnyAddress(family, 53, 'UDP') });
-  const server = createServer().listen({ fd: openAnyAddress(family, 53) });
-  await once(server.unref(), 'listening');
-}
 
 /** Connects the datapath to the listener, and writes a network with names. */
 function listen(rig: Rig): void {

@@ -11,11 +11,11 @@ import type { Rig } from './rig.ts';
 import { METADATA } from './way.ts';
 
 export const SETTINGS = { relayCommand: 'docker-proxy', proxyMac: '02:70:72:6f:78:79', phase: 0 };
-const NEXT = 0xffff_ffff;
+const [NEXT, REDIRECT] = [0xffff_ffff, 7];
 
 export interface Outcome {
   /** `silent` is a drop without an event. */
-  verdict: 'passes' | 'silent' | keyof typeof DropReason;
+  verdict: 'passes' | 'redirected' | 'silent' | keyof typeof DropReason;
   /** The tc action. */
   retval: number;
   events: Event[];
@@ -87,12 +87,17 @@ export class PortRig {
   }
 
   send(role: Role, frame: Packet | Buffer, metadata: Metadata = {}): Outcome {
-    return this.#run('from_bridged', role, frame, { ...metadata, from: role.name });
+    return this.#run('from_bridged', role.name, frame, { ...metadata, from: role.name });
   }
 
   /** `from` is the device on which the frame has reached the host. Without it, the host has sent it. */
   receive(role: Role, frame: Packet | Buffer, how: Metadata & { from?: string } = {}): Outcome {
-    return this.#run('to_bridged', role, frame, how);
+    return this.#run('to_bridged', role.name, frame, how);
+  }
+
+  /** Handles a frame of the proxy for requests, whose device is `bridge`. */
+  sendOfProxy(frame: Packet): Outcome {
+    return this.#run('from_l7', 'bridge', frame, {});
   }
 
   /** Takes a frame through both ports. `routed` is what the host makes of it between them. */
@@ -107,20 +112,21 @@ export class PortRig {
   }
 
   #run(
-    program: 'from_bridged' | 'to_bridged',
-    role: Role,
+    program: 'from_bridged' | 'to_bridged' | 'from_l7',
+    device: string,
     frame: Packet | Buffer,
     how: Metadata & { from?: string },
   ): Outcome {
     const rig = this.#rig;
-    const context = { ifindex: rig.ifindex(role.name), ingressIfindex: how.from ? rig.ifindex(how.from) : 0 };
+    const context = { ifindex: rig.ifindex(device), ingressIfindex: how.from ? rig.ifindex(how.from) : 0 };
     const data = frame instanceof Packet ? frame.bytes() : frame;
     const result = runWithMetadata(rig.programFd(program), { data, context }, how);
     const events = rig.events();
     const reason = events.find(({ type }) => type === EventType.EVENT_DROP)?.reason;
     const names = Object.keys(DropReason) as (keyof typeof DropReason)[];
-    const drop = names.find((name) => DropReason[name] === reason) ?? 'silent';
-    return { ...result, events, verdict: result.retval === NEXT ? 'passes' : drop };
+    const drop = names.find((name) => DropReason[name] === reason);
+    const end = drop ?? (result.retval === REDIRECT ? 'redirected' : 'silent');
+    return { ...result, events, verdict: result.retval === NEXT ? 'passes' : end };
   }
 }
 
@@ -133,4 +139,10 @@ export function between(from: Role, to: Role): Packet {
 
 export function assertVerdict({ verdict }: Outcome, expected: Outcome['verdict']): void {
   assert.equal(verdict, expected);
+}
+
+/** Asserts that a frame is taken off the bridge's way, and becomes `expected`. */
+export function assertRedirected(outcome: Outcome, expected: Packet): void {
+  assertVerdict(outcome, 'redirected');
+  assert.equal(outcome.data.toString('hex'), expected.bytes().toString('hex'));
 }

@@ -1,0 +1,90 @@
+/** Connections with rules on requests at the ports of Docker's bridges: both legs through the proxy. */
+import assert from 'node:assert/strict';
+import { PolicyDirection } from '../../bpf/index.ts';
+import { CASTS, type Role } from '../support/cast.ts';
+import type { Packet } from '../support/packet.ts';
+import { packetFrom, packetTo } from './case.ts';
+import { PEER_ANY } from './policy-entries.ts';
+import { assertRedirected, assertVerdict, between, PortRig, SETTINGS } from './port-rig.ts';
+import { sentByProxy, withSlot } from './proxy-frame.ts';
+import { TCP } from './published.ts';
+import { sharedRig } from './rig.ts';
+
+const rig = sharedRig();
+const ports = new PortRig(rig);
+const [SET, SLOT] = [7, 0x0102];
+const REPLY = { sourcePort: 80, destinationPort: 40000, flags: 'SA' };
+const OUTSIDE = { from: 'uplink' };
+
+/** Gives a container rules on the requests to port 80, and the proxy a slot for them. */
+function checkRequests({ identity: subject }: Role, side: 'ingress' | 'egress'): void {
+  const direction = PolicyDirection[side === 'ingress' ? 'DIRECTION_INGRESS' : 'DIRECTION_EGRESS'];
+  const key = { prefixLength: 128, generation: rig.generation, subject, peer: PEER_ANY, direction };
+  rig.maps.request.set({ ...key, protocol: TCP, port: 80 }, { far: SET, near: SET });
+  rig.maps.slot.set({ egress: 0, ingress: 0, egressAudited: 0, ingressAudited: 0, [side]: SET }, SLOT);
+  rig.configure({ proxy: rig.ifindex('bridge') });
+}
+
+const ofProxy = (packet: Packet) => ports.sendOfProxy(sentByProxy(packet));
+const entering = (packet: Packet, destination: string): Packet =>
+  packet.ethernet({ source: SETTINGS.proxyMac, destination });
+const deliveredTo = (role: Role, packet: Packet): Packet =>
+  packet.ethernet({ source: role.gatewayMac, destination: role.mac });
+
+for (const { family, web, db, client, world, partner } of CASTS) {
+  const test = (title: string, run: () => void): void => ports.test(`${title} (${family})`, run);
+  const [syn, synAck] = [between(web, db).tcp(), between(db, web).tcp(REPLY)];
+  const [out, ofWorld] = [packetFrom(web, world.ip).tcp(), packetTo(web, world.ip).tcp(REPLY)];
+
+  test("a connection to a neighbour passes the proxy at the client's port", () => {
+    checkRequests(db, 'ingress');
+    assertRedirected(ports.send(web, syn), withSlot(syn, SLOT));
+    assertRedirected(ofProxy(synAck), deliveredTo(web, synAck));
+    assertRedirected(ofProxy(syn), entering(syn, db.mac));
+    const arrived = ports.carry(web, db, entering(syn, db.mac));
+    assertVerdict(arrived, 'passes');
+    assert.deepEqual(arrived.data, syn.bytes());
+    assertVerdict(ports.send(db, synAck), 'passes');
+    assertRedirected(ports.carry(db, web, synAck), withSlot(synAck, 0));
+  });
+
+  test("the proxy's connection to the world leaves by the gateway, and the proxy gets the replies", () => {
+    checkRequests(web, 'egress');
+    assertRedirected(ports.send(web, out), withSlot(out, SLOT));
+    assertRedirected(ofProxy(out), entering(out, web.gatewayMac));
+    assertRedirected(ports.receive(web, ofWorld, OUTSIDE), withSlot(ofWorld, 0));
+  });
+
+  test("a client outside the bridge passes the proxy at the server's port", () => {
+    const [asked, answered] = [packetTo(db, world.ip).tcp(), packetFrom(db, world.ip).tcp(REPLY)];
+    checkRequests(db, 'ingress');
+    assertRedirected(ports.receive(db, asked, OUTSIDE), withSlot(asked, SLOT));
+    assertRedirected(ofProxy(answered), entering(answered, db.gatewayMac));
+    assertRedirected(ofProxy(asked), deliveredTo(db, asked));
+    assertRedirected(ports.send(db, answered), withSlot(answered, 0));
+  });
+
+  test('the proxy does not take a connection that a container sends through a router', () => {
+    checkRequests(web, 'egress');
+    assertVerdict(
+      ports.send(web, out.ethernet({ source: web.mac, destination: client.mac })),
+      'DROP_NOT_ROUTABLE',
+    );
+  });
+
+  test('a container cannot escape its rules on requests with another source address', () => {
+    checkRequests(web, 'egress');
+    assertVerdict(ports.send(web, out.ip({ source: partner.ip })), 'DROP_NOT_ROUTABLE');
+  });
+
+  test('the proxy cannot answer on a connection that no client has opened', () => {
+    checkRequests(db, 'ingress');
+    assertVerdict(ofProxy(synAck), 'DROP_NO_CONNECTION');
+  });
+
+  test('a connection is dropped while the proxy has no slot for its rules', () => {
+    checkRequests(db, 'ingress');
+    rig.maps.slot.delete({ egress: 0, ingress: SET, egressAudited: 0, ingressAudited: 0 });
+    assertVerdict(ports.send(web, syn), 'DROP_NO_REQUEST_PROXY');
+  });
+}
