@@ -15,6 +15,7 @@ import { BridgedContainers, type Waiting } from './containers.ts';
 import { DockerState } from './docker-state.ts';
 import { Gate } from './gate.ts';
 import { endpointAt, HostLinks } from './host.test-support.ts';
+import { HostPorts } from './ports.ts';
 
 type Sources = ConstructorParameters<typeof Bridges>[0];
 
@@ -33,6 +34,8 @@ class World extends HostLinks {
   /** Whether a container has its rules already. */
   hasEndpoint = false;
   task: TaskOptions | undefined;
+  onLinks: Parameters<Netlink['watch']>[0] | undefined;
+  wakes = 0;
 
   constructor(context: TestContext) {
     super();
@@ -45,7 +48,7 @@ class World extends HostLinks {
     mock.method(Gate.prototype, 'write', () => this.steps.push('gate'));
     mock.method(Gate.prototype, 'remove', () => void this.steps.push('no gate'));
     mock.method(DockerState.prototype, 'read', () =>
-      this.hasDocker ? { bridges: [], endpoints: [endpointAt(3)] } : undefined,
+      this.hasDocker ? { bridges: [], endpoints: [endpointAt(3), endpointAt(5)] } : undefined,
     );
     mock.getter(BridgedContainers.prototype, 'waiting', () => this.waiting);
     for (const name of ['removeEnded', 'connectNew', 'settled', 'removeBridges'] as const)
@@ -65,12 +68,19 @@ class World extends HostLinks {
       bridges: { get: () => this.settings, set },
       published: { replace: () => void this.steps.push('published') },
     };
-    const start = (task: TaskOptions) => ((this.task = task), { wake: () => {}, stop: note('stop') });
+    const start = (task: TaskOptions) => (
+      (this.task = task),
+      { wake: () => void this.wakes++, stop: note('stop') }
+    );
+    const watch: Netlink['watch'] = (onLinks) => {
+      this.onLinks = onLinks;
+      return { [Symbol.dispose]: () => (this.onLinks = undefined) };
+    };
     return new Bridges(
       sketchOf<Sources>({
         config: this.config,
         datapath: {
-          netlink: Object.assign(this.netlink, { watch: () => ({ [Symbol.dispose]: () => {} }) }),
+          netlink: Object.assign(this.netlink, { watch }),
           object: { program: () => 0, maps },
           endpoints: { list: endpoints },
         },
@@ -193,4 +203,30 @@ test('the boot writes the gate only if the rules are chosen, and it is missing',
   assert.equal(gateAtBoot(world.config), true);
   world.hasGate = true;
   assert.deepEqual([gateAtBoot(world.config), world.steps], [false, ['gate']]);
+});
+
+test('a changed link and a status start an update, a changed address does not, and the end stops watching', async (context) => {
+  const { world, bridges } = await resumed(context);
+  const closeGate = context.mock.method(Gate.prototype, 'close', () => {});
+  const refresh = context.mock.method(HostPorts.prototype, 'refresh', () => {});
+  world.onLinks?.('address', []);
+  assert.equal(world.wakes, 0);
+  world.onLinks?.('link', ['veth0000003']);
+  assert.deepEqual([world.wakes, refresh.mock.calls[0]?.arguments], [1, [['veth0000003']]]);
+  assert.match(bridges.status()?.message ?? '', /for 0 containers$/);
+  assert.equal(world.wakes, 2);
+  await bridges.close();
+  assert.deepEqual([world.onLinks, closeGate.mock.callCount()], [undefined, 1]);
+});
+
+test('a start that fails turns the rules off again, unless they were chosen before', async (context) => {
+  const world = new World(context);
+  context.mock.method(Bridges.prototype, 'requirePossible', () => {});
+  Object.assign(world.steps, { push: (step: string) => assert.notEqual(step, 'gate', 'no nftables') });
+  for (const wasChosen of [false, true]) {
+    await saveChoice(world.config, wasChosen);
+    const bridges = world.open();
+    await assert.rejects(bridges.turn(true), /no nftables/);
+    assert.deepEqual([bridges.isOn, isChosen(world.config)], [false, wasChosen]);
+  }
 });

@@ -1,0 +1,158 @@
+/** The gate on a real bridge, and what the commands do with it while no agent runs. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { after, test } from 'node:test';
+import { gateTables, hasClsact, hasFeature, inNetworkNamespace, Netlink } from '../../base/kernel/index.ts';
+import { DatapathObject, detachQueryGate, hasQueryGate } from '../../bpf/index.ts';
+import { dockerFolder } from '../../driver/index.ts';
+import { gateAtBoot, releaseBridges } from '../../features/bridges/choice.ts';
+import { Gate } from '../../features/bridges/gate.ts';
+import { requireQueryGate, requireSupport } from '../../features/bridges/requirements.ts';
+import { liftGate, listWaiting } from '../../features/bridges/without-agent.ts';
+import { ADMITTED, DockerResolvers } from '../../network/datapath/index.ts';
+import { enterOwnNamespace } from '../packets/own-namespace.ts';
+import { endpointOf } from '../packets/rig.ts';
+import { web } from '../support/cast.ts';
+import { needsLinux } from '../support/needs.ts';
+import { Sandbox } from './sandbox.ts';
+import { scratchBpffs } from './scratch.ts';
+
+enterOwnNamespace('--net --mount');
+
+const [GATEWAY, NAMESPACES] = ['172.18.0.1', '/run/docker/netns'];
+const run = (line: string): void => void execFileSync('sh', ['-c', line]);
+
+// The code under test must not find the containers of this machine.
+run(
+  `mount -t tmpfs tmpfs /run && ip link add br-test up type bridge && ip address add ${GATEWAY}/16 dev br-test`,
+);
+assert.equal(dockerFolder(), undefined);
+
+const [netlink, bpffs] = [Netlink.open(), scratchBpffs()];
+const object = new DatapathObject({ bpffs: bpffs.path, tcx: hasFeature('tcx') });
+const config = { stateDir: '/none', bridges: 'on', bpffs: bpffs.path } as const;
+
+/** Returns a container whose port has this name, and whose namespace is mounted as Docker does it. */
+async function plug(number: number, name: string) {
+  const sandbox = await Sandbox.open();
+  const file = `${NAMESPACES}/00000000000${number}`;
+  run(`ip link add ${name} up master br-test type veth peer name inner`);
+  sandbox.take('inner');
+  sandbox.ip('address', 'add', `172.18.0.${number}/16`, 'dev', 'eth0');
+  mkdirSync(NAMESPACES, { recursive: true });
+  writeFileSync(file, '');
+  run(`mount --bind ${sandbox.namespace} ${file}`);
+  return { name, sandbox, ifindex: netlink.link(name)!.index };
+}
+type Plugged = Awaited<ReturnType<typeof plug>>;
+
+const [first, second, ofLxc] = [
+  await plug(2, 'veth0000002'),
+  await plug(3, 'veth0000003'),
+  await plug(4, 'vethlxc'),
+];
+
+after(async () => {
+  for (const { sandbox } of [first, second, ofLxc]) await sandbox[Symbol.asyncDispose]();
+  new Gate(bpffs.path).remove();
+  object.close();
+  netlink.close();
+  bpffs[Symbol.dispose]();
+});
+
+const admit = (...ports: Plugged[]): void => {
+  for (const port of [first, second]) netlink.setGroup(port.ifindex, ports.includes(port) ? ADMITTED : 0);
+};
+const isHeldBack = ({ sandbox }: Plugged): boolean =>
+  sandbox.run(['busybox', 'ping', '-c1', '-W1', GATEWAY]).status !== 0;
+
+/** Writes a gate as an agent that then ends. */
+function leaveGate(): void {
+  const gate = new Gate(bpffs.path);
+  gate.write();
+  gate.close();
+}
+
+test('the checks of the kernel pass and leave no table, and running containers need a dockerd', () => {
+  requireQueryGate();
+  assert.throws(() => requireSupport({ verify: () => {} }), /need a running dockerd/);
+  assert.deepEqual([Gate.exists, listWaiting()], [false, undefined]);
+});
+
+test("the gate holds back only the ports with Docker's names that are neither admitted nor exempt", () => {
+  const gate = new Gate(bpffs.path);
+  admit(first);
+  assert.equal(gate.isIntact, false);
+  gate.write();
+  assert.deepEqual([gate.isIntact, gate.queryFailure, listWaiting()], [true, undefined, [second.name]]);
+  assert.ok(isHeldBack(second));
+  for (const { sandbox } of [first, ofLxc]) assert.ok(sandbox.pings(GATEWAY));
+  gate.write([second.name]);
+  assert.ok(second.sandbox.pings(GATEWAY));
+  assert.deepEqual([gate.remove(), gate.remove(), gate.isIntact], [true, false, false]);
+  assert.deepEqual([Gate.exists, hasQueryGate(bpffs.path)], [false, false]);
+});
+
+test('a gate that has lost its program for DNS is not intact until it is written again', () => {
+  const gate = new Gate(bpffs.path);
+  gate.write();
+  detachQueryGate(bpffs.path);
+  assert.equal(gate.isIntact, false);
+  gate.write();
+  assert.deepEqual([gate.isIntact, hasQueryGate(bpffs.path)], [true, true]);
+  gate.remove();
+});
+
+test('the gate outlasts its process, and the next one replaces it', () => {
+  for (const _ of [1, 2]) {
+    leaveGate();
+    assert.equal(new Set(gateTables().map(({ table }) => table)).size, 1);
+  }
+  new Gate(bpffs.path).remove();
+});
+
+test(
+  'the boot writes no gate in front of containers that run without one',
+  needsLinux('5.12', 'held tables'),
+  () => {
+    admit(first);
+    assert.deepEqual([gateAtBoot(config), Gate.exists], [false, false]);
+    admit(first, second);
+    assert.deepEqual([gateAtBoot(config), Gate.exists], [true, true]);
+  },
+);
+
+test('lifting the gate forgets the addresses of ended containers, and keeps those of running ones', () => {
+  const { bridged, port } = object.maps;
+  for (const [at, ifindex] of [first.ifindex, 9_999].entries()) {
+    bridged.set(`172.18.0.${at}`, endpointOf(web, ifindex));
+    port.set({ mac: web.mac, network: at }, ifindex);
+  }
+  leaveGate();
+  liftGate(bpffs.path);
+  assert.deepEqual(
+    [Gate.exists, Array.from(bridged.entries(), ([address]) => address)],
+    [false, ['172.18.0.0']],
+  );
+  assert.deepEqual(
+    Array.from(port.entries(), ([, ifindex]) => ifindex),
+    [first.ifindex],
+  );
+});
+
+test("releasing the bridges frees the ports, and gives DNS back to Docker only in the containers on Docker's ports", () => {
+  const resolvers = new DockerResolvers(object.maps);
+  const filtered = (): boolean[] =>
+    [first, ofLxc].map(({ sandbox }) => inNetworkNamespace(sandbox.namespace, () => hasClsact(1, 'ingress')));
+  for (const { sandbox } of [first, ofLxc])
+    resolvers.attach(sandbox.namespace, { endpointId: 1, guarded: 'lists' });
+  resolvers.close();
+  admit();
+  assert.deepEqual([releaseBridges(bpffs.path), filtered()], [false, [true, true]]);
+  admit(first);
+  assert.deepEqual([releaseBridges(bpffs.path), filtered()], [true, [false, true]]);
+  assert.notEqual(netlink.link(first.name)?.group, ADMITTED);
+  leaveGate();
+  assert.deepEqual([releaseBridges(bpffs.path), Gate.exists], [true, false]);
+});
