@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { MESH_KEYS, Link } from '../../cluster/index.ts';
 import { LAST_MESH_INDEX } from '../../base/identity/index.ts';
 import { meshStatus } from './feature.ts';
 import { nextIndex } from './indexes.ts';
 import { dial } from './link.ts';
+import type { PeerState } from './peer-view.ts';
 import { type Site, startSite } from './site.test-support.ts';
 import { decodeToken, encodeToken } from './token.ts';
 
@@ -211,3 +213,28 @@ for (const remedy of ['connected again', 'disconnected'])
     else await connect(us, eu);
     await until('the warning ends', () => eu.settings.lost.length === 0);
   });
+
+test('a new token leaves the earlier ones valid, and needs an address of this cluster', async (context) => {
+  const [eu, us] = await pair(context);
+  const earlier = await eu.token();
+  await eu.token();
+  await assert.rejects(eu.toward(us, { addresses: () => [] }).token({ rotate: true }), {
+    code: 'MESH_UNREACHABLE',
+  });
+  assert.equal((await us.toward(eu).connect(earlier)).isNew, true);
+});
+
+test('connect waits until the hosts of that cluster are reachable, whatever the state of another one is', async (context) => {
+  const [eu, us] = await pair(context);
+  let asked = 0;
+  const stateOf = (name: string, isConnected: boolean) =>
+    sketchOf<PeerState>({ name, state: isConnected ? 'connected' : 'unreachable' });
+  const mesh = {
+    states: () => [stateOf('asia', true), stateOf('eu', ++asked > 1)],
+    farewell: async () => true,
+  };
+  const commands = us.toward(eu, { started: async () => mesh, connectWaitMs: 60_000 });
+  assert.deepEqual([(await commands.connect(await eu.token())).state, asked], ['connected', 3]);
+  await assert.rejects(commands.disconnect('asia'), { code: 'MESH_PEER_NOT_FOUND' });
+  assert.equal((await commands.disconnect('eu')).isMutual, true);
+});

@@ -93,3 +93,19 @@ test('a host dials only its share of the other cluster, and takes over that of a
   world.ownHosts = ['here', 'two'];
   assert.deepEqual(await run(), names);
 });
+
+test('the failure of a given address stays in the status until a host of that cluster is known', async (context) => {
+  const { world, dialer, run } = dialerFor(context, []);
+  await run();
+  world.linked = new Set(['unknown']);
+  assert.deepEqual([await run(), [...dialer.failures().keys()]], [[], ['given']]);
+});
+
+test('a new link with one host does not end the slow retries of another', async (context) => {
+  const { world, run } = dialerFor(context, ['a', 'b', 'c']);
+  world.linked = new Set(['a']);
+  await run();
+  await run(31_000);
+  world.linked = new Set(['a', 'c']);
+  assert.deepEqual(await run(), []);
+});

@@ -304,3 +304,47 @@ test('a link on which a beat fails is closed, and the links after it get theirs'
   await until(() => sent.length === LINKS.length - 1);
   assert.deepEqual([...closed], [7]);
 });
+
+/** Returns a feed with links that only have this many megabytes in their buffers, and the positions of the closed ones. */
+function withBuffers(megabytes: number[]) {
+  const closed: number[] = [];
+  const feed = new Feed({
+    records: new PeerRecords(US),
+    isSilent: () => false,
+    beat: () => ({ node: 'own' }),
+    snapshot: () => [],
+    onFarewell: async () => {},
+  });
+  const add = (size: number, at: number): void => {
+    const rest = { onTraffic: new Listeners(), limitSilence: () => {}, keepAlive: () => {}, send: () => {} };
+    const link = sketchOf<Link>({ ...rest, buffered: size << 20, close: () => void closed.push(at) });
+    const messages = async function* (): AsyncGenerator {
+      yield await new Promise(() => {});
+    };
+    feed.add(Object.assign(link, { messages }));
+  };
+  megabytes.forEach(add);
+  return { feed, closed, add };
+}
+
+test('if the buffers of all links have more than 128 MB, the fullest ones are closed', () => {
+  for (const [megabytes, expected] of [
+    [[15, 15, 15], []],
+    [[15, ...Array.from({ length: 9 }, () => 14), 1], [0]],
+  ] as const) {
+    const { feed, closed } = withBuffers([...megabytes]);
+    feed.beat();
+    assert.deepEqual(closed, expected);
+    feed.close();
+  }
+});
+
+test('a link beyond the limit is closed, and so is one that arrives after the end', () => {
+  const full = withBuffers(Array.from({ length: 2_049 }, () => 0));
+  assert.deepEqual(full.closed, [2_048]);
+  full.feed.close();
+  const { feed, closed, add } = withBuffers([]);
+  feed.close();
+  add(0, 0);
+  assert.deepEqual([closed, feed.hasLinks], [[0], false]);
+});

@@ -287,3 +287,30 @@ test('a refused or removed record does not take away the container that another 
   await host.apply(removed(99));
   assert.equal(host.imported.get(addressOf(99))?.cluster, 'eu');
 });
+
+test('only the containers of a displaced identity are lost, and only matching ones are updated', async () => {
+  const host = new Host();
+  await host.apply(added(1), added(2, { name: 'db', identity: 257, labels: ['container:app=db'] }));
+  await host.importer.noteDisplaced(FIRST);
+  assert.deepEqual([...host.imported.keys()], [addressOf(2)]);
+  await host.importer.updateWhere(({ name }) => name === 'db');
+  assert.deepEqual([...host.imported.keys()], [addressOf(2)]);
+});
+
+test('a round of retries ends at its time limit, and the next one begins with the containers that are left', async (context) => {
+  const host = new Host();
+  host.isFull = true;
+  await host.apply(added(1), added(2), added(3));
+  host.isFull = false;
+  context.mock.method(monotonicClock, 'now', () => 15 * host.imported.size);
+  await host.importer.retry();
+  assert.deepEqual([...host.imported.keys()], [1, 2].map(addressOf));
+  await host.importer.retry();
+  assert.equal(host.importer.problem, undefined);
+});
+
+test('an identity of a cluster with a higher index has no number in this one', () => {
+  const identities = new PeerIdentities(US.index);
+  const numbers = [-1, 0, 1].map((step) => identities.numberOf(meshIdentity(US.index + step, 256)));
+  assert.deepEqual(numbers, [undefined, 256, undefined]);
+});

@@ -168,3 +168,21 @@ test('a name that cannot be written is reported until a later attempt succeeds',
   names.flush();
   assert.deepEqual([written.size, names.problem], [2, undefined]);
 });
+
+test('a removed name does not exist, and leaves its place in the datapath to another one', () => {
+  const { names, written, add } = namesOfUs();
+  names.review(24_000 / 2);
+  add('10.222.0.2', 'a');
+  names.set('10.222.0.2', undefined);
+  names.flush();
+  assert.deepEqual([names.resolve('a.us.weir', APP), names.isEmpty], [null, true]);
+  add('10.222.0.3', 'b');
+  assert.deepEqual([written.has('b.us.weir'), names.problem], [true, undefined]);
+  assert.equal(names.resolve('b.asia.weir', APP), undefined);
+});
+
+test('a name that is too long with the name of its cluster is left out', () => {
+  const { written, add } = namesOfUs();
+  add('10.222.0.2', Array.from({ length: 4 }, () => 'a'.repeat(62)).join('.'));
+  assert.deepEqual([...written], ['api.us.weir']);
+});

@@ -36,3 +36,29 @@ test('a host that does not answer is listed as unchecked', async () => {
   const { clusters, unchecked } = await reportWith(() => assert.fail('no answer'));
   assert.deepEqual([clusters[0]?.state, unchecked], ['connected', ['two']]);
 });
+
+test('each cluster has its own state, in the order of the names, and the mesh is healthy only without any fault', async () => {
+  const asia = { name: 'asia', cidr: '10.223.0.0/16' };
+  const reportOf = (ofAsia: Partial<PeerState>, ...others: PeerState['state'][]) => {
+    const statesWith = (change = {}): PeerState[] => [
+      WELL,
+      { ...WELL, ...asia, containers: 7, ...ofAsia, ...change },
+    ];
+    const questions = { others, askIfKnown: async (state: string) => statesWith({ state }) };
+    return meshReport({
+      node: 'one',
+      peers: [US, asia],
+      states: statesWith,
+      questions,
+      statesQuestion: 'states',
+    });
+  };
+  const { healthy, clusters, unchecked } = await reportOf({}, 'connected');
+  assert.deepEqual(
+    [healthy, unchecked, clusters.map(({ name, state, containers }) => `${name} ${state} ${containers}`)],
+    [true, [], ['asia connected 7', 'us connected 2']],
+  );
+  assert.equal((await reportOf({}, 'connected', 'unreachable')).clusters[0]?.state, 'partial');
+  assert.equal((await reportOf({ faults: [{ message: 'overlap' }] })).healthy, false);
+  assert.equal((await reportOf({ state: 'unreachable' })).healthy, false);
+});

@@ -7,8 +7,10 @@ import { test, type TestContext } from 'node:test';
 import { Listeners, silentLog, type TaskOptions } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { until } from '../../base/core/wait.test-support.ts';
+import { meshIdentity } from '../../base/identity/index.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import { Link, type MeshPeer } from '../../cluster/index.ts';
+import type { SharedContainer } from '../multi-host/index.ts';
 import { Dialer } from './dialer.ts';
 import { type Caller, dial } from './link.ts';
 import { Mesh } from './mesh.ts';
@@ -16,7 +18,7 @@ import type { MeshOptions } from './options.ts';
 import { FakeKernel } from './paths.test-support.ts';
 import { added, addressOf, HOST_RECORD, US } from './peer.test-support.ts';
 import { HOST } from './records.ts';
-import { Session } from './session.ts';
+import { type Delivery, Session } from './session.ts';
 
 /** A host of the cluster `eu`. Its tasks run only in `runTasks`: each once after its start, and after each wake. */
 class Host {
@@ -25,6 +27,13 @@ class Host {
   readonly remotes = new Set<string>();
   readonly tasks = new Set<TaskOptions>();
   readonly due = new Set<TaskOptions>();
+  readonly onNames = new Listeners<[names: readonly string[]], Promise<void>>();
+  readonly onDisplaced = new Listeners<[identity: number]>();
+  readonly onPublishing = new Listeners();
+  /** The containers of this host, by address. */
+  readonly local = new Map<string, SharedContainer>();
+  /** The names of containers that rules have. */
+  readonly names = new Set<string>();
   isFull = false;
 
   options(kernel: FakeKernel): MeshOptions {
@@ -36,17 +45,18 @@ class Host {
       if (this.isFull) throw new Error('the map is full');
       this.remotes.add(address);
     };
-    const [onOthers, onPublishing, none] = [
-      new Listeners<[string | undefined]>(),
-      new Listeners(),
-      new Map() as never,
-    ];
+    const [onOthers, none] = [new Listeners<[string | undefined]>(), new Map() as never];
     return sketchOf<MeshOptions>({
       settings: { self: { name: 'eu' }, peers: this.peers, onChange: this.onSettings },
       networks: { list: () => [], onChange: new Listeners() },
-      policyLabels: { onNames: new Listeners(), hasName: () => false },
+      policyLabels: { onNames: this.onNames, hasName: (name) => this.names.has(name) },
       services: { peers: { removeFormer: async () => {} } },
-      containers: { others: none, ownRecords: () => none, onOthers, onPublishing },
+      containers: {
+        others: none,
+        ownRecords: () => new Map(this.local),
+        onOthers,
+        onPublishing: this.onPublishing,
+      },
       hosts: { peers: none, publish: async () => {} },
       nameMap: { onMeshQuery: { add: () => {} }, complete: () => {} },
       address: () => '192.0.2.7',
@@ -56,7 +66,7 @@ class Host {
         uplinks: kernel.datapath.uplinks,
         hosts: kernel.datapath.hosts,
         object: kernel.datapath.object,
-        enforcement: { onMeshDisplaced: new Listeners() },
+        enforcement: { onMeshDisplaced: this.onDisplaced },
         overlay: { add, remove: (address) => void this.remotes.delete(address) },
         ipcache: { sources: { host: [], nodes: [] }, identityOf: () => 0, requireSpaceForNamed: () => {} },
       },
@@ -100,17 +110,21 @@ async function startMesh(context: TestContext) {
   });
   agent.mesh.serve();
   await host.runTasks();
-  const { port } = (listening.mock.calls[0]!.this as Server).address() as AddressInfo;
+  const server = listening.mock.calls[0]!.this as Server;
+  const { port } = server.address() as AddressInfo;
   const call = (caller: Caller, secret: string) => dial({ address: '127.0.0.1', port }, caller, secret);
-  return { kernel, host, agent, restore, call };
+  return { kernel, host, agent, restore, call, server };
 }
 
 /** Plays a host of `us` with one container, and waits until that is known. */
-async function connectUs({ call, agent, host }: Awaited<ReturnType<typeof startMesh>>): Promise<Session> {
+async function connectUs(
+  { call, agent, host }: Awaited<ReturnType<typeof startMesh>>,
+  onDelivery: (delivery: Delivery) => void = () => {},
+): Promise<Session> {
   const session = new Session((await call({ kind: 'peer', name: 'us' }, US.secret)) as Link, {
     beat: () => ({ node: 'one' }),
     snapshot: () => [[`${HOST}one`, HOST_RECORD], added(2)],
-    ...{ onBeat: () => {}, onDelivery: () => {}, onFarewell: async () => {} },
+    ...{ onBeat: () => {}, onDelivery, onFarewell: async () => {} },
   });
   await until('the records arrive', () => agent.mesh.states()[0]?.containers === 1);
   await host.runTasks();
@@ -180,3 +194,51 @@ for (const change of [{ secret: 'new' }, { index: 4 }, { cidr: '10.9.0.0/16' }, 
     await session.ended;
     assert.deepEqual([agent.mesh.states().length, kernel.ifindex], change ? [1, 7] : [0, 0]);
   });
+
+test('another cluster gets each container that starts after its snapshot', async (context) => {
+  const started = await startMesh(context);
+  const { host } = started;
+  const run = (address: string): unknown =>
+    host.local.set(
+      address,
+      sketchOf<SharedContainer>({ name: 'web', network: 'app', identity: 256, labels: [], mesh: ['app'] }),
+    );
+  const keys: string[] = [];
+  const session = await connectUs(started, (delivery) => {
+    keys.push(...(delivery.type === 'changes' ? delivery.changes.map(([key]) => key) : [delivery.type]));
+  });
+  session.subscribe();
+  await until('the snapshot ends', () => keys.includes('end'));
+  run('10.1.0.2');
+  host.onPublishing.emit();
+  await until('the new container arrives', () => keys.includes('container/10.1.0.2'));
+});
+
+test("another cluster's container gets its name when a rule has it, and is a fault when it is displaced", async (context) => {
+  const started = await startMesh(context);
+  const { host, agent } = started;
+  await connectUs(started);
+  const labels = (): string => agent.mesh.view.containers.get(addressOf(2))?.labels.join() ?? '';
+  assert.doesNotMatch(labels(), /weir:name/);
+  host.onDisplaced.emit(meshIdentity(US.index, 256));
+  assert.match(JSON.stringify(agent.mesh.states()[0]?.faults), /needs the room in the policy map/);
+  host.names.add('api');
+  await Promise.all(host.onNames.emit(['api']));
+  assert.match(labels(), /weir:name=api/);
+});
+
+test('the tasks repeat only while another cluster is connected, and the port is closed at the end', async (context) => {
+  const { host, agent, server } = await startMesh(context);
+  const repeats = async (): Promise<boolean[]> => {
+    const tasks = [...host.tasks].filter(({ name }) => /^(keep|check)/.test(name));
+    const delays = tasks.map(async (task) => task.run(new AbortController().signal, () => {}));
+    return (await Promise.all(delays)).map((delay) => delay !== undefined);
+  };
+  assert.deepEqual(await repeats(), [true, true, true]);
+  host.peers.clear();
+  host.onSettings.emit();
+  await host.runTasks();
+  assert.deepEqual(await repeats(), [false, false, false]);
+  await agent.mesh.close();
+  assert.equal(server.listening, false);
+});

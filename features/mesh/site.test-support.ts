@@ -22,7 +22,7 @@ export interface Site {
   meshNetworks: string[];
   commands: MeshCommands;
   /** Returns commands that reach other clusters on this port. */
-  toward(other: { port: number }): MeshCommands;
+  toward(other: { port: number }, change?: Partial<CommandsOptions>): MeshCommands;
   /** Returns a new token. */
   token(): Promise<string>;
 }
@@ -76,7 +76,7 @@ export async function startSite(context: TestContext, name?: string, cidr = ''):
     others,
     meshNetworks,
     commands,
-    toward: ({ port }) => new MeshCommands({ ...options, port }),
+    toward: ({ port }, change) => new MeshCommands({ ...options, port, ...change }),
     token: async () => (await commands.token({ rotate: false })).token,
   };
 }
