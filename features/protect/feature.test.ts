@@ -3,9 +3,10 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { silentLog, Supervisor } from '../../base/core/index.ts';
+import { type api, Listeners, silentLog, Supervisor } from '../../base/core/index.ts';
+import { PolicyRepository } from '../../network/index.ts';
 import { expirySubsystem, protectFeature, protectSubsystem, reviewSubsystem } from './feature.ts';
-import { DB_OUT, enforcedSite } from './site.test-support.ts';
+import { DB_OUT, enforcedSite, Site } from './site.test-support.ts';
 
 const nothing = (): void => {};
 
@@ -59,4 +60,81 @@ test('closing the agent withdraws a timed permission', async () => {
   await expiry.serve?.();
   await expiry.close?.();
   site.expect([], [DB_OUT]);
+});
+
+/** Opens the subsystem with the containers of a site. */
+async function openOn(site: Site) {
+  const records = { get: async () => undefined, put: async () => {}, delete: async () => {} };
+  const policy = new PolicyRepository({ records, target: { apply: nothing, check: nothing } });
+  const hooks = { isLearning: (_name: string, _labels: readonly string[]): boolean => false };
+  const events: string[] = [];
+  const list = async () => ({ containers: site.listed });
+  const subsystem = await protectSubsystem.open({
+    config: { policyLabels: 'on', historyDays: 1 },
+    datapath: {
+      enforcement: { context: { mode: 'default', groupOf: () => 1 } },
+      endpoints: {
+        list: () => [
+          {},
+          ...Array.from(site.members.values(), ({ name, labels }) => ({
+            owner: { containerName: name, labels },
+          })),
+        ],
+      },
+    },
+    ...{ policy, ps: { list, listHere: list }, extensions: { requestProxy: {} } },
+    policyLabels: { rulesOf: () => [], requireProxyFor: nothing, use: async () => {} },
+    collectSeen: async () => ({ seen: [], running: [], lookups: [], coveredSeconds: 0 }),
+    questions: { handle: nothing, others: [] },
+    isLearning: { set: (isLearning: typeof hooks.isLearning) => (hooks.isLearning = isLearning) },
+    membershipHooks: { guards: [] },
+    audited: (_call: unknown, event: string, change: () => unknown) => (events.push(event), change()),
+  } as never);
+  const change = async (request: Partial<api.ProtectionRequest>) =>
+    subsystem.routes?.changeProtection?.({ body: () => request } as never);
+  return { hooks, events, change, status: async () => subsystem.status?.['protect']?.() };
+}
+
+test('a command needs either names or all, and has a line in the audit log unless it is a dry run', async () => {
+  const site = new Site(['shop/web', 'blog/web']);
+  const { hooks, events, change } = await openOn(site);
+  const learners = (): string[] =>
+    [...site.members].flatMap(([id, { name, labels }]) => (hooks.isLearning(name, labels) ? id : []));
+  for (const selection of [{}, { all: true, names: ['shop'] }])
+    await assert.rejects(change({ action: 'learn', ...selection }), { code: 'REQUEST_INVALID' });
+  await change({ action: 'learn', names: ['shop'], dryRun: true });
+  assert.deepEqual([events, learners()], [[], []]);
+  await change({ action: 'learn', names: ['shop'] });
+  assert.deepEqual([events, learners()], [['protect.learn'], ['shop/web']]);
+});
+
+test('the status counts the projects by their state, and warns of an enforced container that is open', async () => {
+  const site = new Site(['shop/web', 'blog/web', 'wiki/web']);
+  const { change, status } = await openOn(site);
+  assert.equal(await status(), undefined);
+  await change({ action: 'learn', all: true });
+  await change({ action: 'enforce', names: ['shop'] });
+  const { state, details } = (await status())!;
+  assert.deepEqual([state, details], ['ok', { enforced: 1, learning: 2, openEntries: 0 }]);
+  const open = { state: 'open' };
+  const container = { name: 'shop-web-1', project: 'shop', service: 'web', bypasses: [] };
+  site.listed.push({ ...container, ingress: open, egress: open } as never);
+  assert.equal((await status())?.state, 'warning');
+});
+
+test('the open entries outlast a restart, and later flows are added to them', async (context) => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'weir-review-'));
+  context.after(() => rmSync(stateDir, { recursive: true }));
+  const flowLog = { onFlow: new Listeners<[kind: object, occurrence: object]>() };
+  const open = async ({ protector }: Site) =>
+    reviewSubsystem.open({ protector, config: { stateDir }, notifier: { send: nothing }, flowLog } as never);
+  const [before, after] = [await enforcedSite(), await enforcedSite()];
+  const first = await open(before);
+  before.connect(DB_OUT);
+  await first.close?.();
+  await (await open(after)).restore?.();
+  assert.deepEqual(await after.open(), [`denied ${DB_OUT}/tcp`]);
+  const addFlow = context.mock.method(after.protector.entries, 'addFlow', nothing);
+  flowLog.onFlow.emit({}, {});
+  assert.equal(addFlow.mock.callCount(), 1);
 });

@@ -363,3 +363,47 @@ test('no entry is removed if one of several is unknown', async () => {
   await assert.rejects(site.protect('remove', { names: ['shop'], entries }), /other.example/);
   site.expect([WEB_API]);
 });
+
+test('a project that has ended before --all began is not protected, and one that has ended since is', async () => {
+  const site = new Site(['early/job', 'shop/db']);
+  site.connect('early/job shop/db 5432');
+  site.members.delete('early/job');
+  await site.protect('learn');
+  site.run('later/job');
+  site.connect('later/job shop/db 5432');
+  site.members.delete('later/job');
+  await assert.rejects(site.protect('enforce', { names: ['early'] }), { code: 'PROTECT_NOT_FOUND' });
+  await site.protect('enforce', { names: ['later'] });
+  site.run('later/job');
+  site.expect([], ['later/job shop/db 80']);
+});
+
+test('a project that appears after --all gets its own time of learning when it is named', async () => {
+  const site = new Site(['shop/web']);
+  await site.protect('learn');
+  site.run('blog/web');
+  const { scopes } = await site.protect('learn', { names: ['blog'] });
+  assert.equal(scopes.length, 1);
+});
+
+test('a server that appears after --all has been watched since its first client', async () => {
+  const site = new Site(['shop/web']);
+  await site.protect('learn');
+  site.now += 600_000;
+  site.run('cache');
+  site.connect('shop/web cache 6379');
+  site.now += 59_000;
+  const { scopes } = await site.protect('enforce', { names: ['cache'], dryRun: true });
+  assert.deepEqual(
+    scopes.map(({ watchedSeconds }) => watchedSeconds),
+    [60],
+  );
+});
+
+test('turning a service off a second time changes nothing', async () => {
+  const site = await enforcedSite();
+  await site.protect('off', { names: ['shop/db'] });
+  const { revision } = site.policy;
+  const { scopes } = await site.protect('off', { names: ['shop/db'] });
+  assert.deepEqual([scopes, site.policy.revision], [[], revision]);
+});

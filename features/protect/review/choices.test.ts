@@ -81,3 +81,17 @@ test('a refused lookup stays open until its name is allowed', async () => {
   const isOpen = (dnsName: string): boolean => isUndecided(view, sightingOf({ dnsName }));
   assert.deepEqual([isOpen('mq.test'), isOpen('api.example')], [true, false]);
 });
+
+test('a refused lookup is allowed on the port 443, and the note says that this is a guess', async () => {
+  const { sightingOf, choicesOf } = await denied('shop/web mq.test 443');
+  const { lines, note } = choicesOf(sightingOf({ dnsName: 'mq.test' }));
+  assert.equal(lines[0], 'allow egress mq.test:443/tcp');
+  assert.match(note, /^a refused lookup shows no port/);
+  assert.doesNotMatch(choicesOf(sightingOf()).note, /guess/);
+});
+
+test('a ping to a container is denied by that container', async () => {
+  const { sightingOf, choicesOf } = await denied(DB_WEB);
+  const ping = sightingOf({ protocol: 'ICMPv4', icmp: { type: 8, code: 0, name: '' } });
+  assert.ok(choicesOf(ping).lines.includes('deny egress web@shop/icmp'));
+});
