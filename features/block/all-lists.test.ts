@@ -156,3 +156,44 @@ test('domains that cannot be saved apply with a warning, and are saved later', a
     assert.ok((await DomainLists.open(folder)).blocker('a.test'));
   }
 });
+
+test('a list has its addresses beside its domains, and one command deletes both kinds', async (context) => {
+  const { all } = await open(context);
+  const entriesOf = (list: string): string[] => all.entries(list).map(({ entry }) => entry);
+  await all.add('addresses', ['20.0.0.9']);
+  await all.add('mixed', ['20.0.0.1', '20.0.0.2', '20.0.0.3', 'a.test', 'b.test']);
+  assert.deepEqual(
+    ['addresses', 'mixed', 'other'].map((list) => all.has(list)),
+    [true, true, false],
+  );
+  assert.deepEqual(entriesOf('addresses'), ['20.0.0.9']);
+  assert.throws(() => all.entries('other'), { code: 'BLOCK_LIST_NOT_FOUND' });
+  assert.equal((await all.delete('mixed', ['20.0.0.1', 'a.test'])).removed, 2);
+  assert.equal((await all.delete('mixed', ['20.0.0.2'], { rollbackSeconds: 60 })).entries, 2);
+  assert.deepEqual(entriesOf('mixed'), ['20.0.0.3', 'b.test']);
+});
+
+test('addresses and domains are exempted together, until their exemptions are deleted', async (context) => {
+  const { all } = await open(context);
+  await all.add('a', ['20.0.0.1', 'a.test']);
+  assert.deepEqual(await all.exempt('add', ['20.0.0.1', 'a.test']), ['20.0.0.1', 'a.test']);
+  assert.equal(blocked(all, '20.0.0.1 a.test'), '');
+  assert.deepEqual(await all.exempt('delete', ['20.0.0.1', 'a.test']), []);
+  assert.equal(blocked(all, '20.0.0.1 a.test'), '20.0.0.1 a.test');
+});
+
+test('deleting an exception does not warn that its domain is blocked', async (context) => {
+  const { all } = await open(context);
+  await all.add('a', ['ads.test', '@@||mine.ads.test^']);
+  assert.deepEqual((await all.delete('a', ['@@||mine.ads.test^'])).warnings, []);
+  assert.equal(blocked(all, 'mine.ads.test'), 'mine.ads.test');
+});
+
+test('the status has no line without lists, and counts addresses and domains', async (context) => {
+  const { all } = await open(context);
+  assert.equal(all.status(), undefined);
+  await all.add('a', ['20.0.0.1']);
+  assert.equal(all.status()?.message, '1 entry in 1 list');
+  await all.add('a', ['a.test', 'b.test']);
+  assert.equal(all.status()?.message, '1 entry in 1 list; 2 domains in 1 list');
+});

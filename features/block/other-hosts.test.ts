@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import type { api } from '../../base/core/index.ts';
+import { type api, monotonicClock } from '../../base/core/index.ts';
 import { AllLists } from './all-lists.ts';
 import { callWith } from './call.test-support.ts';
 import { ChangeLog } from './change-log.ts';
@@ -217,4 +217,74 @@ test('a host whose import outlasts a question is asked again until it has finish
   b.beforeChange = () => finished;
   b.onQuestion = () => context.mock.timers.tick(++asked < 4 ? 5_000 : 0);
   assert.deepEqual([(await a.run('import', 'a.test'))?.state, asked], ['changed', 4]);
+});
+
+test('a host that is up to date is asked again only after a change, after five minutes, or when it returns', async (context) => {
+  const { a, b } = await startCluster(context);
+  let [now, asked] = [0, 0];
+  context.mock.method(monotonicClock, 'now', () => now);
+  b.isCutOff = false;
+  b.onQuestion = () => void asked++;
+  const questions = async (): Promise<number> => {
+    asked = 0;
+    await Promise.all([a.others.catchUp(), a.others.catchUp()]);
+    return asked;
+  };
+  assert.equal(await questions(), 0);
+  await a.run('add', 'a.test');
+  assert.deepEqual([await questions(), await questions()], [1, 0]);
+  now += 301_000;
+  assert.deepEqual([await questions(), await questions()], [1, 0]);
+  a.peers.delete('b');
+  await questions();
+  a.peers.set('b', b);
+  assert.equal(await questions(), 1);
+  now += 301_000;
+  b.isCutOff = true;
+  await questions();
+  assert.deepEqual(a.others.warnings(), []);
+});
+
+test('a host that is busy with an import does not get it a second time', async (context) => {
+  const { a, b } = await startCluster(context);
+  let [finish, applied] = [(): void => {}, 0];
+  b.isCutOff = false;
+  const begun = new Promise<void>((onBegun) => {
+    b.beforeChange = () => {
+      applied++;
+      onBegun();
+      return new Promise((resolve) => (finish = resolve));
+    };
+  });
+  const importing = a.run('import', 'a.test');
+  await begun;
+  await a.others.catchUp();
+  finish();
+  assert.deepEqual([(await importing)?.state, applied, a.others.warnings()], ['changed', 1, []]);
+});
+
+test('a local deletion does not keep a late import from a shared list', async (context) => {
+  const { a, b, clock } = await startCluster(context);
+  b.isCutOff = false;
+  await a.run('add', 'a.test b.test');
+  b.isCutOff = true;
+  await a.run('import', '*.c.test');
+  clock.uptime += 1;
+  await b.run('delete', 'a.test', LOCAL);
+  b.isCutOff = false;
+  await a.others.catchUp();
+  assert.deepEqual([b.entries, b.others.warnings()], ['c.test', []]);
+});
+
+test('a late import does not replace an own list whose only shared change was refused', async (context) => {
+  const { a, b, clock } = await startCluster(context);
+  await b.run('add', 'own.test', LOCAL);
+  for (const text of ['a.test', 'b.test']) {
+    clock.uptime += 1;
+    b.isCutOff = true;
+    await a.run('import', text);
+    b.isCutOff = false;
+    await a.others.catchUp();
+  }
+  assert.equal(b.entries, 'own.test');
 });

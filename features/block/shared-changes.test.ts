@@ -1,0 +1,100 @@
+import assert from 'node:assert/strict';
+import { readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { ChangeLog, type SharedChange } from './change-log.ts';
+import { scratchFolder } from './host.test-support.ts';
+import { SharedChanges } from './shared-changes.ts';
+
+const NO_BODY = Buffer.alloc(0);
+
+function changeAt(time: number, entries: string, more: Partial<SharedChange> = {}): SharedChange {
+  return { id: `${time}-0`, list: 'l', how: 'add', entries: entries.split(' '), query: {}, ...more };
+}
+
+function open(context: TestContext) {
+  const folder = scratchFolder(context);
+  const host = { applied: [] as string[], refusal: '' };
+  const shared = new SharedChanges(new ChangeLog(folder), {
+    has: () => false,
+    apply: async ({ how, entries = [] }) => {
+      if (host.refusal !== '') throw new Error(host.refusal);
+      host.applied.push(`${how} ${entries.join(' ')}`);
+      return { list: 'l', entries: 0, added: 0, removed: 0, warnings: ['applied'] };
+    },
+  });
+  const receive = (change: SharedChange, isLate = false) => shared.receive(change, NO_BODY, isLate);
+  return { folder, host, shared, receive, ids: () => shared.log.current().map(({ id }) => id) };
+}
+
+test('a change that arrives twice is applied once', async (context) => {
+  const { host, receive } = open(context);
+  assert.deepEqual(await receive(changeAt(1, 'a')), ['applied']);
+  for (const isLate of [false, true]) assert.deepEqual(await receive(changeAt(1, 'a'), isLate), []);
+  await receive(changeAt(2, 'b'));
+  assert.deepEqual(host.applied, ['add a', 'add b']);
+});
+
+test('a refused change is tried again for its own command, but never late', async (context) => {
+  const { host, shared, receive, ids } = open(context);
+  host.refusal = 'lock-out';
+  assert.deepEqual(await receive(changeAt(1, 'a'), true), []);
+  host.refusal = '';
+  await receive(changeAt(1, 'a'), true);
+  assert.deepEqual([host.applied, shared.warnings().length], [[], 1]);
+  await receive(changeAt(1, 'a'));
+  assert.deepEqual([host.applied, shared.warnings(), ids()], [['add a'], [], ['1-0']]);
+});
+
+test('an expired or replaced change is not applied, and is an error unless it is late', async (context) => {
+  const { host, receive } = open(context);
+  await receive(changeAt(5, 'a', { how: 'delete' }));
+  for (const change of [changeAt(4, 'a'), changeAt(6, 'b', { expiresAt: 1 })]) {
+    await assert.rejects(receive(change), /compare the clocks/);
+    assert.deepEqual(await receive(change, true), []);
+  }
+  assert.deepEqual(host.applied, ['delete a']);
+});
+
+test('after an older change, the newer ones are repeated, except those that were refused', async (context) => {
+  const { host, receive, ids } = open(context);
+  await receive(changeAt(1, 'a'));
+  await receive(changeAt(3, 'c'));
+  host.refusal = 'lock-out';
+  await receive(changeAt(4, 'd'), true);
+  host.refusal = '';
+  await receive(changeAt(2, 'b'), true);
+  assert.deepEqual(host.applied, ['add a', 'add c', 'add b', 'add c']);
+  assert.deepEqual(ids(), ['1-0', '2-0', '3-0', '4-0']);
+});
+
+test('the log keeps a change until a later one of its list makes it pointless', (context) => {
+  const soon = { expiresAt: Date.now() + 3_600_000 };
+  const isKept = (earlier: SharedChange, later: SharedChange): boolean => {
+    const log = new ChangeLog(scratchFolder(context));
+    for (const change of [earlier, later]) log.add(change, NO_BODY);
+    return log.current().includes(earlier);
+  };
+  const deletion = { how: 'delete' } as const;
+  for (const [earlier, later, expected] of [
+    [changeAt(1, 'a'), changeAt(2, 'a b'), false],
+    [changeAt(1, 'a', soon), changeAt(2, 'a'), false],
+    [changeAt(1, 'a'), changeAt(2, 'a', deletion), false],
+    [changeAt(1, 'a b'), changeAt(2, 'a', deletion), true],
+    [changeAt(1, 'a'), changeAt(2, 'a', soon), true],
+    [changeAt(1, 'a', deletion), changeAt(2, 'a'), true],
+    [changeAt(1, 'a'), changeAt(2, 'a', { list: 'other' }), true],
+    [changeAt(2, 'a'), changeAt(1, 'a'), true],
+  ] as const)
+    assert.equal(isKept(earlier, later), expected, JSON.stringify([earlier, later]));
+});
+
+test('a log without changes has no file, and a deleted file is written again', async (context) => {
+  const { folder, shared, receive } = open(context);
+  await shared.log.save();
+  assert.deepEqual(readdirSync(folder), []);
+  await receive(changeAt(1, 'a'));
+  rmSync(join(folder, 'changes.json'));
+  await shared.log.save();
+  assert.deepEqual(new ChangeLog(folder).current(), [changeAt(1, 'a')]);
+});
