@@ -47,3 +47,24 @@ test('a denial of all peers cuts a container off only if it is for all ports', (
     [true, false],
   );
 });
+
+test('a denial of all egress does not cut the ingress off', () => {
+  const verdicts = verdictsFor(WEB.labels, { egressDeny: [{ toEntities: ['all'] }] });
+  assert.deepEqual([verdicts.deniesAll(WEB, 'egress'), verdicts.deniesAll(WEB, 'ingress')], [true, false]);
+});
+
+test('a port that is open to all names no exception for the host', () => {
+  assert.equal(clientsOf({ ingress: [{ fromEntities: ['all'] }] }), 'all');
+});
+
+test('egress is open if all names are allowed on all ports, and not for one range or one port', () => {
+  const anyName = { toFQDNs: [{ matchPattern: '*' }] };
+  const https = { toPorts: [{ ports: [{ port: '443', protocol: 'TCP' as const }] }] };
+  const isOpen = (rule: Partial<Rule>, direction: 'ingress' | 'egress' = 'egress'): boolean =>
+    verdictsFor(WEB.labels, rule).allowsAll(WEB, direction);
+  assert.equal(isOpen({ egress: [anyName] }), true);
+  assert.equal(isOpen({ egress: [anyName], ingress: [{}] }, 'ingress'), false);
+  assert.equal(isOpen({ egress: [{ ...anyName, ...https }] }), false);
+  assert.equal(isOpen({ egress: [anyName], egressDeny: [{ toEntities: ['world'], ...https }] }), false);
+  assert.equal(isOpen({ egress: [{ toCIDR: ['10.0.0.0/8'] }] }), false);
+});

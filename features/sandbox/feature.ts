@@ -143,7 +143,7 @@ export const allowsSubsystem = defineSubsystem({
 });
 
 /** Leaves no allow behind that could outlast its time: an agent without a timer suspends them when it stops. */
-const lastReviewSubsystem = defineSubsystem({
+export const lastReviewSubsystem = defineSubsystem({
   name: 'allows of a stopped agent',
   needs: [
     allowsSubsystem,
@@ -205,7 +205,7 @@ function logged(
  * The stored jobs: the sandboxes that must end with their `weir run` (jobs.ts). It also checks `weir.localhost` when a
  * container joins a network, and records the start for `weir report`.
  */
-const jobTableSubsystem = defineSubsystem({
+export const jobTableSubsystem = defineSubsystem({
   name: 'stored jobs of sandboxes',
   needs: [storeSubsystem, extensionsSubsystem, policyLabelsSubsystem],
   precedes: [endpointsSubsystem],
@@ -231,7 +231,7 @@ const jobTableSubsystem = defineSubsystem({
 const JOB_MS = 200;
 
 /** Stops each sandbox whose `weir run` process has ended. The task sleeps while there are no jobs. */
-const jobsSubsystem = defineSubsystem({
+export const jobsSubsystem = defineSubsystem({
   name: 'jobs of sandboxes',
   needs: [jobTableSubsystem, endpointsSubsystem, dockerSubsystem, auditLogSubsystem],
   open: (inputs) => {

@@ -11,3 +11,12 @@ test('an entry lifts the fields of another only with its method, also where that
   );
   assert.deepEqual(counts, [1, 1, 1, 0, 0]);
 });
+
+test('a path lifts another one only if it is the same or a prefix with a wildcard, in the same case', () => {
+  const parts = labelRules() as unknown as Parameters<typeof liftedOperationWarnings>[0];
+  const narrow = 'git.example:443 PUT /app/pulls field title';
+  const counts = ['/app/.*', '/app/pu', '/App/pulls'].map(
+    (path) => liftedOperationWarnings(parts, `${narrow}, git.example:443 PUT ${path}`).length,
+  );
+  assert.deepEqual(counts, [1, 0, 0]);
+});

@@ -42,6 +42,8 @@ class Host {
     reason: 'no rule',
   });
   isProtected = false;
+  /** When the timer ends an allow if no agent runs. */
+  deadline = NaN;
   allEndpoints: api.ClusterEndpoints = { endpoints: [], unavailable: [] };
   readonly allows = this.#open();
 
@@ -100,7 +102,7 @@ class Host {
         },
         datapath: { enforcement, endpoints: { list } },
         isProtected: () => this.isProtected,
-        setDeadline: () => {},
+        setDeadline: (time) => void (this.deadline = time),
         allEndpoints: async () => this.allEndpoints,
         traceInCluster: async (query) => this.trace(query),
         redirect: this.redirect,
@@ -174,6 +176,7 @@ test('allows end with their time and with their container, and that is reported 
   const ended: string[] = [];
   allows.onEnded.add((cause, view) => void ended.push(`${cause} ${view.container} ${rulesOf(view).join()}`));
   await allows.add('box', { rules: [A], seconds: 5 });
+  assert.equal(host.deadline, host.now + 5_000);
   containers.run('idle', 3);
   await allows.add('idle', { rules: [B] });
   await allows.remove('idle', []);
