@@ -121,3 +121,32 @@ ports.test('a packet to a container or the host is no broadcast, whatever its MA
   for (const packet of [between(web, db), packetFrom(web, host.ip)])
     assertVerdict(ports.send(web, packet.ethernet(TO_ALL).udp()), 'DROP_POLICY');
 });
+
+ports.test('only the messages of MLD pass the rules behind a hop-by-hop header', () => {
+  ports.restrict(web, 'egress');
+  for (const type of [130, 131, 132]) assertVerdict(ports.send(web, mld.icmp({ type })), 'passes');
+  const behind = (...header: number[]): Packet =>
+    toGroup('ff02::16')
+      .ip({ options: Buffer.from(header) })
+      .icmp({ type: 143 });
+  const others = [
+    mld.icmp({ type: 137 }),
+    behind(17, 0, 5, 2, 0, 0, 1, 0),
+    behind(58, 1, 5, 2, 0, 0, 1, 8, 143, 0, 0, 0, 0, 0, 0, 0),
+  ];
+  for (const packet of others) assertVerdict(ports.send(web, packet), 'silent');
+});
+
+ports.test('a container may announce the address of a gateway that is not the host', () => {
+  const ifindex = rig.ifindex(web.name);
+  rig.maps.device.set(ifindex, { ...rig.maps.device.get(ifindex)!, gateway4: four.unused.ip });
+  assertVerdict(ports.send(web, arp(four.unused.ip)), 'passes');
+});
+
+ports.test('a container with ingress rules gets neighbour discovery only for its own address', () => {
+  ports.restrict(db, 'ingress');
+  const to = ({ ip }: { ip: string }): Packet =>
+    discovery(135).ethernet({ source: web.mac, destination: db.mac }).ip({ destination: ip });
+  assertVerdict(ports.carry(web, db, to(db)), 'passes');
+  assertVerdict(ports.carry(web, db, to(client)), 'DROP_FORBIDDEN_ICMP6');
+});

@@ -55,6 +55,14 @@ for (const { family, web, db, client, world, partner } of CASTS) {
     assertRedirected(ports.receive(web, ofWorld, OUTSIDE), withSlot(ofWorld, 0));
   });
 
+  test('the later packets of a connection go to the proxy too', () => {
+    checkRequests(db, 'ingress');
+    ports.send(web, syn);
+    ofProxy(synAck);
+    const data = syn.tcp({ flags: 'A' }).payload('GET /');
+    for (const _ of [1, 2]) assertRedirected(ports.send(web, data), withSlot(data, SLOT));
+  });
+
   test("a client outside the bridge passes the proxy at the server's port", () => {
     const [asked, answered] = [packetTo(db, world.ip).tcp(), packetFrom(db, world.ip).tcp(REPLY)];
     checkRequests(db, 'ingress');

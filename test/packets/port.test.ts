@@ -1,9 +1,11 @@
 /** Connections at the ports of Docker's bridges: identities, hidden clients and routers. */
-import { BridgePhase, EndpointFlag } from '../../bpf/index.ts';
+import assert from 'node:assert/strict';
+import { BridgePhase, ConfigFlag, EndpointFlag } from '../../bpf/index.ts';
 import { PEER_HIDDEN } from '../../policy/index.ts';
 import { CASTS } from '../support/cast.ts';
+import type { Packet } from '../support/packet.ts';
 import { packetFrom, packetTo } from './case.ts';
-import { PEER_ANY, PEER_WORLD } from './policy-entries.ts';
+import { PEER_ANY, PEER_NETWORK, PEER_WORLD } from './policy-entries.ts';
 import { assertVerdict, between, PortRig, SETTINGS } from './port-rig.ts';
 import { sharedRig } from './rig.ts';
 
@@ -14,7 +16,7 @@ const ACK = { flags: 'A' };
 const OUTSIDE = { from: 'uplink' };
 const PEER_DNS = 0xffff_fffe;
 
-for (const { family, web, webBack, db, client, host, world, partner, unspecified, icmp } of CASTS) {
+for (const { family, web, webBack, db, client, stranger, host, world, partner, unspecified, icmp } of CASTS) {
   const test = (title: string, run: () => void): void => ports.test(`${title} (${family})`, run);
   const [syn, reply] = [between(web, db).tcp(), between(db, web).tcp(REPLY)];
   const connect = (): void => {
@@ -120,6 +122,62 @@ for (const { family, web, webBack, db, client, host, world, partner, unspecified
       assertVerdict(ports.send(web, toPublished), 'DROP_POLICY_DENY');
       assertVerdict(ports.send(web, toPublished, { vlan: 0x2000 }), 'DROP_POLICY_DENY');
     });
+
+  for (const [subject, direction, peer] of [
+    [web, 'egress', db],
+    [db, 'ingress', web],
+  ] as const)
+    test(`an ${direction} deny does not hold through a published port in audit mode`, () => {
+      publish();
+      ports.restrict(subject, direction, { peer: PEER_ANY }, { peer: peer.identity, verdict: 'deny' });
+      rig.setFlags(ConfigFlag.CONFIG_AUDIT);
+      assertVerdict(ports.send(web, toPublished), 'passes');
+      rig.setFlags(0);
+      ports.moveCast(EndpointFlag.ENDPOINT_AUDIT);
+      assertVerdict(ports.send(web, toPublished.tcp({ sourcePort: 40001 })), 'passes');
+    });
+
+  test('a deny for the own network holds through a published port only for a container of that network', () => {
+    publish();
+    ports.restrict(db, 'ingress', { peer: PEER_ANY }, { peer: PEER_NETWORK, verdict: 'deny' });
+    assertVerdict(ports.send(web, toPublished), 'DROP_POLICY_DENY');
+    assertVerdict(
+      ports.send(stranger, packetFrom(stranger, host.ip).tcp({ destinationPort: 8080 })),
+      'passes',
+    );
+  });
+
+  test('a new deny cuts the replies of an open connection through a published port', () => {
+    publish();
+    const answer = packetTo(web, host.ip).tcp({ ...REPLY, sourcePort: 8080 });
+    assertVerdict(ports.send(web, toPublished), 'passes');
+    assertVerdict(ports.receive(web, answer), 'passes');
+    ports.restrict(db, 'ingress', { peer: PEER_ANY }, { peer: web.identity, verdict: 'deny' });
+    assertVerdict(ports.receive(web, answer.tcp(ACK)), 'DROP_POLICY_DENY');
+  });
+
+  test('the later packets of a connection with the world are counted in both directions', () => {
+    const [out, back] = [packetFrom(web, world.ip).tcp(), packetTo(web, world.ip).tcp(REPLY)];
+    const counted = (): bigint[] => [1, 2].map((direction) => rig.metric(0, direction).packets);
+    const exchange = (sent: Packet, received: Packet): void => {
+      assertVerdict(ports.send(web, sent), 'passes');
+      assertVerdict(ports.receive(web, received, OUTSIDE), 'passes');
+    };
+    exchange(out, back);
+    const before = counted();
+    for (const _ of [1, 2, 3]) exchange(out.tcp(ACK), back.tcp(ACK));
+    assert.deepEqual(
+      counted(),
+      before.map((count) => count + 3n),
+    );
+  });
+
+  test('a container may send with a MAC address that no neighbour has', () => {
+    assertVerdict(
+      ports.send(web, syn.ethernet({ source: '02:00:00:00:00:99', destination: db.mac })),
+      'passes',
+    );
+  });
 
   test('a packet with options reaches a neighbour, but no published port, where it would pass a deny', () => {
     const options = Buffer.from([6, 0, 1, 4, 0, 0, 0, 0]);
