@@ -22,6 +22,8 @@ class Host {
   readonly names = new Set<string>();
   readonly importer: Importer;
   readonly remotes: Remotes;
+  /** The addresses of each change that the followers have got. */
+  readonly changes: string[] = [];
   isFull = false;
   /** The end of the work of those who follow the containers. */
   followed = Promise.resolve();
@@ -33,7 +35,7 @@ class Host {
       peer: US,
       records: this.records.containers,
       imported: this.imported,
-      onChange: () => this.followed,
+      onChange: (addresses) => (this.changes.push(addresses.join()), this.followed),
       datapath: {
         overlay: {
           add: (address, remote) => {
@@ -313,4 +315,38 @@ test('an identity of a cluster with a higher index has no number in this one', (
   const identities = new PeerIdentities(US.index);
   const numbers = [-1, 0, 1].map((step) => identities.numberOf(meshIdentity(US.index + step, 256)));
   assert.deepEqual(numbers, [undefined, 256, undefined]);
+});
+
+test('the followers hear of each added, changed, displaced and removed container, and of nothing else', async () => {
+  const host = new Host();
+  await host.apply(added(1));
+  await host.followNames();
+  await host.importer.noteDisplaced(FIRST + 1);
+  assert.deepEqual(host.changes.splice(0), [addressOf(1)]);
+  await host.apply(added(1, { name: 'renamed' }));
+  await host.importer.noteDisplaced(FIRST);
+  await host.followNames();
+  await host.apply(removed(1));
+  assert.deepEqual(host.changes, [1, 1, 1, 1].map(addressOf));
+});
+
+test('the number of an identity is free for other labels once no container has it', async () => {
+  const [DB, OTHER] = [{ labels: ['container:app=db'] }, { labels: ['container:app=other'], identity: 300 }];
+  const endings: ((host: Host) => Promise<void>)[] = [
+    (host) => host.apply(removed(1)),
+    (host) => host.importer.noteDisplaced(FIRST),
+    async (host) => {
+      host.isFull = true;
+      await host.apply(added(1, OTHER));
+      host.isFull = false;
+    },
+    (host) => host.apply(added(1, OTHER)),
+  ];
+  for (const end of endings) {
+    const host = new Host();
+    await host.apply(added(1));
+    await end(host);
+    await host.apply(added(2, DB), added(3, { identity: 400 }));
+    assert.deepEqual(host.identities(2, 3), [FIRST, meshIdentity(US.index, 400)]);
+  }
 });

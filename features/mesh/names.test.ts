@@ -186,3 +186,53 @@ test('a name that is too long with the name of its cluster is left out', () => {
   add('10.222.0.2', Array.from({ length: 4 }, () => 'a'.repeat(62)).join('.'));
   assert.deepEqual([...written], ['api.us.weir']);
 });
+
+test('the containers of all clusters get their names when their network becomes a mesh network here', async () => {
+  const site = await Site.start();
+  site.local.set('10.2.0.2', own('near', 'db'));
+  site.others.set('eu2/10.2.0.34', own('far', 'db'));
+  site.events.onPublishing.emit();
+  await site.add('10.222.0.2', 'api', { network: 'db' });
+  const resolved = (): unknown[] =>
+    ['near.eu', 'far.eu', 'api.us'].map((name) => site.resolve(`${name}.weir`, [DB]));
+  site.meshNetworks.add('db');
+  site.onNetworks.emit();
+  assert.deepEqual(resolved(), [['10.2.0.2'], ['10.2.0.34'], ['10.222.0.2']]);
+  site.meshNetworks.delete('db');
+  site.onNetworks.emit();
+  assert.deepEqual(resolved(), [null, null, null]);
+});
+
+test('an address that another cluster takes over loses its former name', async () => {
+  const site = await Site.start();
+  await site.add('10.222.0.2', 'api');
+  await site.add('10.222.0.2', 'api', { cluster: 'asia' });
+  assert.deepEqual([site.resolve('api.us.weir'), site.resolve('api.asia.weir')], [null, ['10.222.0.2']]);
+});
+
+test('the names of a disconnected cluster stay until its containers have left the datapath', async () => {
+  const site = await Site.start();
+  await site.add('10.222.0.2', 'api');
+  site.peers.delete('us');
+  await site.retry();
+  assert.deepEqual(site.names.ofMesh('api.us.weir', [APP]), ['10.222.0.2']);
+  await site.remove('10.222.0.2');
+  await site.retry();
+  assert.equal(site.names.ofMesh('api.us.weir', [APP]), undefined);
+});
+
+test('an address that moves between hosts of this cluster keeps the name of its new container', async () => {
+  const site = await Site.start();
+  const set = (node: string, name?: string): unknown[] => {
+    const key = `${node}/10.1.0.2`;
+    if (name === undefined) site.others.delete(key);
+    else site.others.set(key, own(name));
+    site.events.onOthers.emit(key);
+    return ['old', 'new', 'here'].filter((each) => site.resolve(`${each}.eu.weir`) !== null);
+  };
+  assert.deepEqual([set('two', 'old'), set('three', 'new'), set('two')], [['old'], ['new'], ['new']]);
+  assert.deepEqual([set('three'), set('three', 'new')], [[], ['new']]);
+  site.local.set('10.1.0.2', own('here'));
+  site.events.onPublishing.emit();
+  assert.deepEqual(set('two', 'old'), ['here']);
+});

@@ -26,6 +26,8 @@ export class Site {
   readonly local = new Map<string, SharedContainer>();
   readonly others = new Map<string, SharedContainer>();
   readonly events = { onOthers: new Listeners<[string | undefined]>(), onPublishing: new Listeners() };
+  readonly onNetworks = new Listeners();
+  readonly meshNetworks = new Set(['app']);
   names = new NameMap(this.fake.maps.name);
   host!: Host;
   view!: PeerView;
@@ -98,12 +100,12 @@ export class Site {
     const list = () =>
       [...this.host.networks.values()].map((each) => ({
         ...each,
-        ...(each.id === 'app' && { isMesh: true as const }),
+        ...(this.meshNetworks.has(each.id) && { isMesh: true as const }),
       }));
     const isAbsent = (key: string): boolean => this.lost.has(key.slice(0, key.indexOf('/')));
     const options = {
       settings: { self: { name: 'eu', cidr: '10.1.0.0/16' }, peers: this.peers },
-      networks: { list, onChange: new Listeners() },
+      networks: { list, onChange: this.onNetworks },
       services: this.host.registry,
       nameMap: this.names,
       containers: { ...this.events, others: this.others, isAbsent, ownRecords: () => new Map(this.local) },
