@@ -197,3 +197,11 @@ test('the status has no line without lists, and counts addresses and domains', a
   await all.add('a', ['a.test', 'b.test']);
   assert.equal(all.status()?.message, '1 entry in 1 list; 2 domains in 1 list');
 });
+
+test('the options of addresses work for an import without domains, and not for deleting a domain', async (context) => {
+  const { all } = await open(context);
+  assert.equal('domains' in (await all.import('a', file('20.0.0.1'), { inbound: true })), false);
+  await all.add('b', ['ads.test']);
+  await assert.rejects(all.delete('b', ['ads.test'], { rollbackSeconds: 60 }), INVALID);
+  assert.deepEqual((await all.add('b', ['@@||mine.ads.test^'])).warnings, []);
+});

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { type BootTime, expiryField, untilAfter } from './boot-time.ts';
 import { Entries, FOREVER } from './entries.ts';
-import { stopClock } from './host.test-support.ts';
-import { decodeList, encodeList } from './list-files.ts';
+import { scratchFolder, stopClock } from './host.test-support.ts';
+import { decodeList, encodeList, ListFiles } from './list-files.ts';
 import { tryPrefix } from './prefix.ts';
 
 const SAVED: BootTime = { boot: 'a', seconds: 1000, bootedAt: 50_000 };
@@ -74,4 +76,17 @@ test('an entry shows when it ends, unless it lasts for ever or beyond the clock'
     [60, undefined, 2 ** 32].map((seconds) => expiryField(untilAfter(seconds))),
     [{ expiresAt: '2030-01-01T00:01:00.000Z' }, {}, {}],
   );
+});
+
+test('a file counts as changed by another program only if its list was read or written, and still exists', async (context) => {
+  const folder = scratchFolder(context);
+  const changed = (files: ListFiles): string[] => files.changed().map(({ name }) => name);
+  const [first, second] = [new ListFiles(folder, '.list'), new ListFiles(folder, '.list')];
+  for (const name of ['a', 'deleted']) await first.save(name, { entries, scope: {} });
+  await first.save('deleted', undefined);
+  writeFileSync(join(folder, 'damaged.list'), '');
+  await second.load();
+  assert.deepEqual([changed(first), changed(second)], [[], []]);
+  for (const name of ['a', 'deleted', 'damaged']) writeFileSync(join(folder, `${name}.list`), 'other');
+  assert.deepEqual([changed(first), changed(second)], [['a'], ['a']]);
 });
