@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { createServer, get, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
@@ -21,4 +21,31 @@ test('a stream without flows gets empty lines, and asks nginx not to buffer it',
   assert.match(String((await once(response, 'data'))[0]), /^\n+$/);
   assert.equal(response.headers['x-accel-buffering'], 'no');
   response.destroy();
+});
+
+test('older denials come once, before the first flow, and a slow browser holds the next records back', async () => {
+  const flowAt = (time: string) => ({ type: 'drop', time });
+  const [host, lost] = [
+    { type: 'host', time: '9' },
+    { type: 'lost', time: '1' },
+  ];
+  async function* batches(_: string, { body }: { body: { until?: string } }): AsyncGenerator<object[]> {
+    if (body.until === undefined) yield* [[host], [flowAt('5')], [flowAt('7')]];
+    else yield [lost, flowAt('2'), flowAt(body.until)];
+  }
+  const steps: string[] = [];
+  const drain = (): void => {
+    steps.push('drain');
+    response.emit('drain');
+  };
+  const response = Object.assign(new EventEmitter(), {
+    ...{ writeHead: () => {}, flushHeaders: () => {}, end: () => {} },
+    write: (lines: string): boolean => {
+      steps.push(lines.match(/\d/g)?.join() ?? '');
+      if (steps.length === 1) setImmediate(drain);
+      return steps.length > 1;
+    },
+  });
+  await streamFlows({ call: async () => {}, batches } as never, response as never, 3_600_000);
+  assert.deepEqual(steps, ['9', 'drain', '2', '5', '7']);
 });

@@ -65,3 +65,33 @@ test('the ID of a message that is too large is found at its start or end, but no
   assert.match(refuse('mcp', `{${cut}`, 'x"},"jsonrpc":"2.0","id":2}')[1], /"id":2/);
   assert.deepEqual(refuse('mcp', `{${cut}`, 'x","id":2}}'), PLAIN);
 });
+
+test('only the first ref and the first message get the long reason, so that a small request causes no large response', () => {
+  const long = 'x'.repeat(300);
+  const answerTo = (protocol: Protocol, body: string): string => {
+    const parts = { start: Buffer.from(body), end: Buffer.alloc(0), isGzip: false };
+    return buildRefusal({ protocol, lines: [long], summary: long, ...parts }).body.toString();
+  };
+  const push = packets(`${update('refs/heads/a')}\0report-status`, update('refs/heads/b'));
+  const batch = JSON.stringify([1, 2].map((id) => ({ jsonrpc: '2.0', method: 'a', id })));
+  assert.deepEqual(answerTo('git', push).match(/x+/g), [long, long.slice(0, 200)]);
+  assert.deepEqual(answerTo('mcp', batch).match(/x+/g), [long]);
+});
+
+test('a push without a whole ref, and JSON that is no JSON-RPC, get a plain 403', () => {
+  const cut = packets(`${update('refs/heads/a')}\0report-status more`).slice(0, -6);
+  for (const body of [cut, packets('other\0report-status')]) assert.deepEqual(refuse('git', body), PLAIN);
+  assert.deepEqual(refuse('mcp', '{"method":"a","id":1}'), PLAIN);
+});
+
+test('a single request of MCP gets a single error, and only gh gets an error of GraphQL with the status 200', () => {
+  assert.match(refuse('mcp', '{"jsonrpc":"2.0","method":"a","id":1}')[1], /^\{"jsonrpc":"2.0","id":1,/);
+  const errors = JSON.stringify({ errors: [{ message: 'a "b"' }] });
+  assert.deepEqual(
+    [refuse('graphql', ''), refuse('gh', '')],
+    [
+      [403, errors],
+      [200, errors],
+    ],
+  );
+});

@@ -53,3 +53,18 @@ test('hides a value that only one of several headers has', () => {
   });
   assert.deepEqual(values.hide({ ...RECORD, request: requestWith('hush') }).request, requestWith('[secret]'));
 });
+
+test('hides a value that only one operation in a body has, and leaves a record without any as it is', () => {
+  const values = new HiddenValues();
+  values.set(['hush']);
+  const recordWith = (...operations: string[]) => {
+    const request: Request = {
+      ...{ kind: 'http', method: 'POST', host: 'a.example', path: '/', headers: [['name', 'value']] },
+      body: { kind: 'mcp', operations },
+    };
+    return { ...RECORD, request };
+  };
+  assert.deepEqual(values.hide(recordWith('search', 'get_hush')), recordWith('search', 'get_[secret]'));
+  const plain = recordWith('search');
+  assert.equal(values.hide(plain), plain);
+});

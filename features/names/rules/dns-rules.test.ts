@@ -140,3 +140,17 @@ test('a server counts as being on the network of the client only if they share a
   ];
   assert.deepEqual(internal, [true, false, false]);
 });
+
+test("a refused query is blamed on a server's rules only if those of the client allow it", () => {
+  const denierOf = (name: string, setup: Setup, server = LOCAL): string => {
+    const { at, denied } = rig(setup);
+    assert.equal(at(server).isAllowed(name), false);
+    at(server).onDenied?.(name, { port: 40_000, protocol: UDP });
+    return `${denied[0]?.direction} ${denied[0]?.server.address}:${denied[0]?.server.port}`;
+  };
+  const ports = [{ ...toPorts[0], rules: { dns: [{ matchName: 'api.example' }] } }];
+  const closed = { rule: { egress: [{ toPorts: ports }] }, ingress: 'none' };
+  assert.equal(denierOf('api.example', closed), `ingress ${LOCAL}:53`);
+  assert.equal(denierOf('api.example', closed, HOST), `ingress ${LOCAL}:5353`);
+  assert.equal(denierOf('other.example', closed), `egress ${LOCAL}:53`);
+});
