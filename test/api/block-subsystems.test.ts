@@ -1,4 +1,5 @@
 /** How the agent connects block lists to the DNS servers, the cluster, CrowdSec and `weir policy confirm`. */
+// past the index: the subsystems run with a dropper that needs no kernel
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';

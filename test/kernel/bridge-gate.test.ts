@@ -1,4 +1,5 @@
 /** The gate on a real bridge, and what the commands do with it while no agent runs. */
+// past the index: only the commands and the boot use these parts of the feature
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';

@@ -223,16 +223,23 @@ function announced(rig: Rig, ...roles: Role[]): void {
   for (const role of roles) announce(rig, role);
 }
 
-function announce(rig: Rig, { name, mac }: Role): void {
+function announcement({ mac }: Role): Packet {
   const frame = new Packet().ethernet({ source: mac, destination: 'ff:ff:ff:ff:ff:ff' });
-  rig.send(
-    'from_container',
-    name,
-    frame.arp({ senderMac: mac, senderIp: unused.ip, targetIp: unused.ip }).bytes(),
-  );
+  return frame.arp({ senderMac: mac, senderIp: unused.ip, targetIp: unused.ip });
+}
+
+function announce(rig: Rig, role: Role): void {
+  rig.send('from_container', role.name, announcement(role).bytes());
 }
 
 runCases([
+  {
+    name: 'the announcement of a virtual address does not reach the host',
+    where: leaving(web),
+    given: (rig) => announced(rig),
+    packet: announcement(web),
+    verdict: 'discarded',
+  },
   reaches('the oldest container holds an unannounced virtual address', [client, web], toVirtual, (rig) =>
     announced(rig),
   ),

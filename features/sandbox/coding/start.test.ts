@@ -137,3 +137,11 @@ test('the printed line has the switches of weir run, and a user without a name f
     /set user.name and[^]* --fail-on-denied --quiet -- /,
   );
 });
+
+test('the private clone follows another remote when the rules are reset', async (context) => {
+  const project = new Project(context);
+  await project.start();
+  project.user(REMOTE);
+  await project.start({ resetRules: true });
+  assert.equal(project.inside('git remote get-url origin'), 'https://github.com/acme/shop.git');
+});
