@@ -167,8 +167,11 @@ test("the agent refuses the page's server force, other block lists, and turning 
   assert.deepEqual(host.calls.at(-1)?.query, { revision: 1, undo: true });
 });
 
-test('a stream of flows needs GET, and ends with its login', async () => {
+test('a POST starts no stream of flows', async () => {
   assert.equal(await statusOf('v1/flows', { cookie: viewer, body: {} }), 404);
+});
+
+test('a stream of flows ends with its login', async () => {
   const stream = await open(`${host.url}v1/flows`, { cookie: viewer });
   await until('the agent streams', () => host.streams.length === 1);
   const { id } = (JSON.parse((await host.weir('ui logins -o json')).out) as api.PageLogin[])[1]!;
