@@ -48,7 +48,7 @@ socket.test('docker ps, port and inspect show the same ports as on the bridge', 
   const views = [
     (name: string) => ['ps', '-f', `name=${name}`, '--format', '{{.Ports}}'],
     (name: string) => ['port', name],
-    (name: string) => ['inspect', '-f', '{{json .NetworkSettings.Ports}} {{json .HostConfig.Ulimits}}', name],
+    (name: string) => ['inspect', '-f', '{{json .NetworkSettings.Ports}}', name],
   ];
   // Docker's order of ports is not fixed
   const words = (text: string): string[] =>
@@ -61,6 +61,8 @@ socket.test('docker ps, port and inspect show the same ports as on the bridge', 
     assert.match(weir, /8002/);
     assert.deepEqual(words(weir), words(bridge.replaceAll(/700(\d)/g, '800$1')));
   }
+  const limits = await docker(host, ['inspect', '-f', '{{json .HostConfig.Ulimits}}', 'web']);
+  assert.match(limits, /"Hard":9007199254740993\b/);
 });
 
 socket.test('the filters publish and expose find containers of weir and of the bridge', async (host) => {
