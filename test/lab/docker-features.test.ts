@@ -248,7 +248,10 @@ test('rejects invalid options in one line', ['plain'], async (host) => {
     refused(await host.attemptDocker('network', 'create', ...DRIVERS, ...flags), right);
   }
   const run = ['run', '--rm', '--network', 'plain'];
-  refused(await host.attemptDocker(...run, '--ip', '10.210.0.77', IMAGE, 'true'), /user configured subnets|no configured subnet contains/);
+  refused(
+    await host.attemptDocker(...run, '--ip', '10.210.0.77', IMAGE, 'true'),
+    /user configured subnets|no configured subnet contains/,
+  );
   refused(await host.attemptDocker('network', 'connect', 'host', 'nobody'), /nobody|host network/);
   assert.deepEqual(await networkNames(host), ['plain']);
 });

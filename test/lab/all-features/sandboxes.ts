@@ -54,14 +54,12 @@ export const SANDBOXES: readonly Feature[] = [
   {
     name: 'weir allow',
     allows: {
-      'a path passes until its allow is removed': async (site, mark) => {
+      'a path passes until its allow is removed, or its time is over': async (site, mark) => {
         const rule = 'api.example:443 GET /v2/.*';
         await site.hosts[1].weir('allow', 'bot', rule);
         await passes('bot', 'https://api.example/v2/')(site, mark);
         await site.hosts[1].weir('allow', 'bot', '--remove', rule);
         await getsForbidden('bot', `https://api.example/v2/${DENIED}-`)(site, mark);
-      },
-      'a path passes until the time of its allow is over': async (site, mark) => {
         const allow = (time: string) =>
           site.hosts[1].weir('allow', 'bot', 'api.example:443 GET /v3/.*', '--for', time);
         await allow('1h');
