@@ -1,5 +1,6 @@
 /** A machine with systemd as its first process, in its own namespaces, for tests that need a booted system. */
 import { existsSync, readFileSync, symlinkSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { missing } from '../support/peers.ts';
@@ -108,7 +109,9 @@ export class BootedMachine implements AsyncDisposable {
         if (child.exitCode !== null) throw new Error(`cannot boot the machine: ${output}`);
         const [init] = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, 'utf8').split(' ');
         this.#init = Number(init);
-        if (!this.#init || !existsSync(`/proc/${this.#init}/root/run/systemd/private`)) return false;
+        // Until it is systemd, the child is a command of BOOT, which sees the systemd of this machine.
+        const name = await readFile(`/proc/${this.#init}/comm`, 'utf8').catch(() => '');
+        if (name !== 'systemd\n' || !existsSync(`/proc/${this.#init}/root/run/systemd/private`)) return false;
         return /^(running|degraded)/.test((await this.attempt(['systemctl', 'is-system-running'])).stdout);
       },
       90_000,
