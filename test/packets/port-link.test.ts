@@ -5,7 +5,7 @@ import { CASTS } from '../support/cast.ts';
 import { ipBytes, Packet } from '../support/packet.ts';
 import { packetFrom } from './case.ts';
 import { PEER_WORLD } from './policy-entries.ts';
-import { assertVerdict, between, PortRig } from './port-rig.ts';
+import { assertVerdict, between, type Outcome, PortRig } from './port-rig.ts';
 import { sharedRig } from './rig.ts';
 
 const rig = sharedRig();
@@ -18,9 +18,9 @@ const arp = (senderIp: string): Packet =>
   new Packet().ethernet({ source: web.mac, ...TO_ALL }).arp({ senderMac: web.mac, senderIp });
 const discovery = (type: number, target = web.ip): Packet =>
   toGroup('ff02::1').ip({ ttl: 255 }).icmp({ type }).payload(ipBytes(target));
-const igmp = toGroup('224.0.0.22').ip({ protocol: 2 }).payload('a report');
+const igmp = toGroup('224.0.0.22').ip({ protocol: 2, ttl: 1 }).payload('a report');
 const mld = toGroup('ff02::16')
-  .ip({ options: Buffer.from([58, 0, 5, 2, 0, 0, 1, 0]) })
+  .ip({ ttl: 1, options: Buffer.from([58, 0, 5, 2, 0, 0, 1, 0]) })
   .icmp({ type: 143 });
 
 ports.test('the messages of the link pass any rules without an event', () => {
@@ -37,7 +37,29 @@ ports.test('the messages of the link pass any rules without an event', () => {
     assert.deepEqual([verdict, events], ['passes', []]);
   }
   assertVerdict(ports.send(web, mld.icmp({ type: 128 })), 'silent');
-  assertVerdict(ports.send(web, igmp.ip({ destination: '240.0.0.1' })), 'DROP_UNKNOWN_L4');
+});
+
+ports.test('IGMP and MLD pass the rules only to a multicast group, and only within the link', () => {
+  const toOthers = ['0.0.0.0', '255.255.255.255', '223.255.255.255', '240.0.0.1', db.ip4].map((destination) =>
+    igmp.ip({ destination }),
+  );
+  const others = [
+    ...toOthers,
+    ...[db.ip, '::ffff:224.0.0.22'].map((destination) => mld.ip({ destination })),
+    igmp.ip({ ttl: 2 }),
+    mld.ip({ ttl: 2 }),
+  ];
+  const passing = (way: (packet: Packet) => Outcome): number[] =>
+    others.flatMap((packet, at) => (way(packet).verdict === 'passes' ? [at] : []));
+  const sent = (packet: Packet): Outcome => ports.send(web, packet);
+  const received = (packet: Packet): Outcome => ports.receive(db, packet, { from: web.name });
+  assert.equal(passing(sent).length, others.length);
+  assert.equal(passing(received).length, others.length);
+  ports.restrict(web, 'egress');
+  ports.restrict(db, 'ingress');
+  assert.deepEqual([passing(sent), passing(received)], [[], []]);
+  assertVerdict(ports.carry(web, db, igmp.ip({ destination: '239.255.255.250' })), 'passes');
+  assertVerdict(ports.carry(web, db, mld.ip({ destination: 'ff05::2' })), 'passes');
 });
 
 ports.test('no container announces the address of a neighbour or of the gateway', () => {
@@ -127,7 +149,7 @@ ports.test('only the messages of MLD pass the rules behind a hop-by-hop header',
   for (const type of [130, 131, 132]) assertVerdict(ports.send(web, mld.icmp({ type })), 'passes');
   const behind = (...header: number[]): Packet =>
     toGroup('ff02::16')
-      .ip({ options: Buffer.from(header) })
+      .ip({ ttl: 1, options: Buffer.from(header) })
       .icmp({ type: 143 });
   const others = [
     mld.icmp({ type: 137 }),

@@ -23,9 +23,18 @@ const POLICIES = sized(15, 100, 2000);
 const rig = sharedRig();
 const ports = new PortRig(rig);
 
-/** Whether a frame is ARP or neighbour discovery, to which no rules apply. */
+/** Whether a frame is ARP, neighbour discovery or group membership, to which no rules apply. */
 function isOfLink(frame: Buffer): boolean {
-  return frame.readUInt16BE(12) === 0x0806 || [133, 135, 136].includes(icmp6Type(frame));
+  return (
+    frame.readUInt16BE(12) === 0x0806 || [133, 135, 136].includes(icmp6Type(frame)) || isMembership(frame)
+  );
+}
+
+/** Whether a frame is IGMP or MLD for a multicast group, with a TTL of 1. MLD follows a hop-by-hop header. */
+function isMembership(frame: Buffer): boolean {
+  if (frame.readUInt16BE(12) === 0x0800) return frame[22] === 1 && frame[23] === 2 && frame[30]! >> 4 === 0xe;
+  const isMld = frame[20] === 0 && frame[54] === 58 && [130, 131, 132, 143].includes(frame[62] ?? 0);
+  return frame.readUInt16BE(12) === 0x86dd && isMld && frame[21] === 1 && frame[38] === 0xff;
 }
 
 /** Returns 0 for a frame without ICMPv6. */

@@ -44,12 +44,23 @@ static __noinline int announcement_check(const struct device *port, __u32 sender
 	return is_host(address) ? DROP_INVALID_SOURCE_IP : 0;
 }
 
+/* Whether the packet is for a multicast group, and has a TTL of 1, so that no router forwards it. */
+static __always_inline bool is_link_multicast(struct __sk_buff *skb, const struct packet *packet)
+{
+	const __u32 offset = packet->is6 ? offsetof(struct ipv6hdr, hop_limit) : offsetof(struct iphdr, ttl);
+	__u8 hops = 0;
+
+	if (bpf_skb_load_bytes(skb, L3_OFFSET + offset, &hops, sizeof(hops)) || hops != 1)
+		return false;
+	return packet->is6 ? addr_is_multicast6(&packet->destination) : addr_is_multicast4(&packet->destination);
+}
+
 /* Whether the packet is a message of IGMP or MLD, without which a bridge that snoops would withhold multicast. */
 static __always_inline bool is_membership(struct __sk_buff *skb, const struct packet *packet)
 {
 	__u8 start[EXTENSION_SIZE + 1] = {};
 
-	if (!is_group_address(&packet->destination))
+	if (!is_link_multicast(skb, packet))
 		return false;
 	if (!packet->is6)
 		return packet->protocol == IPPROTO_IGMP;

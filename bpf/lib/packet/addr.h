@@ -55,6 +55,11 @@ static __always_inline bool addr_is_none(const struct addr *a)
 	return !a->half[0] && !a->word[3] && (!a->word[2] || a->word[2] == MAPPED_PREFIX);
 }
 
+static __always_inline bool addr_is_multicast4(const struct addr *a)
+{
+	return addr_is4(a) && bpf_ntohl(a->word[3]) >> 28 == 0xe;
+}
+
 static __always_inline bool addr_is_multicast6(const struct addr *a)
 {
 	return *(const __u8 *)a == 0xff;
