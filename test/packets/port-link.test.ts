@@ -144,6 +144,22 @@ ports.test('a packet to a container or the host is no broadcast, whatever its MA
     assertVerdict(ports.send(web, packet.ethernet(TO_ALL).udp()), 'DROP_POLICY');
 });
 
+for (const { family, web: from, db: to, client: router, world: outside } of CASTS)
+  ports.test(
+    `${family}: a flooded frame for a neighbour passes no rules with the receiver's IP address`,
+    () => {
+      const packet = between(from, router).ip({ source: outside.ip, destination: to.ip }).udp();
+      assertVerdict(ports.carry(from, to, packet), 'passes');
+      ports.restrict(to, 'ingress', { peer: PEER_WORLD });
+      assertVerdict(ports.carry(from, to, packet), 'silent');
+      assertVerdict(ports.receive(to, packet.ethernet(TO_UNKNOWN), { from: 'uplink' }), 'passes');
+      ports.reset();
+      ports.restrict(from, 'egress', { peer: router.identity }, { peer: PEER_WORLD });
+      assertVerdict(ports.send(from, packet), 'passes');
+      assertVerdict(ports.carry(from, to, packet), 'silent');
+    },
+  );
+
 ports.test('only the messages of MLD pass the rules behind a hop-by-hop header', () => {
   ports.restrict(web, 'egress');
   for (const type of [130, 131, 132]) assertVerdict(ports.send(web, mld.icmp({ type })), 'passes');

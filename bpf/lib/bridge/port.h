@@ -248,6 +248,17 @@ static __always_inline int stray_receive(struct context *context, __u32 sender)
 	return 0;
 }
 
+/*
+ * Whether the frame has the MAC address of another container. The sender's port may have decided on it as a packet
+ * through that one (transit.h), so it is a stray even with this container's IP address.
+ */
+static __always_inline bool is_for_neighbour(struct __sk_buff *skb, const struct device *port)
+{
+	const struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
+
+	return eth && !mac_equal(eth->h_dest, port->endpoint.mac) && port_with_mac(port, eth->h_dest);
+}
+
 /* Decides on a unicast packet to a container. Returns 0 or a drop reason. */
 static __always_inline int unicast_receive(struct __sk_buff *skb, struct context *context, const struct device *port)
 {
@@ -255,6 +266,8 @@ static __always_inline int unicast_receive(struct __sk_buff *skb, struct context
 	const struct ethhdr *eth;
 	int reason;
 
+	if (is_for_neighbour(skb, port))
+		return stray_receive(context, sender);
 	bridged_resolve(/* is_source */ true);
 	if (own_resolve(/* is_sent */ false)) {
 		if (!origin_check(sender, skb->tc_index))
