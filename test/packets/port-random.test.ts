@@ -20,6 +20,10 @@ import { SEED } from './seed.ts';
 
 const FRAMES = sized(2000, 20_000, 100_000);
 const POLICIES = sized(15, 100, 2000);
+/** The datapath also takes the IPv4-mapped form of an address for the host's. */
+const HOST_ADDRESSES = CASTS.flatMap(({ host, uplink }) => [host.ip, uplink.ip])
+  .flatMap((ip) => (ip.includes(':') ? [ip] : [ip, `::ffff:${ip}`]))
+  .map((ip) => ipBytes(ip));
 const rig = sharedRig();
 const ports = new PortRig(rig);
 
@@ -45,10 +49,7 @@ function icmp6Type(frame: Buffer): number {
 /** The host gets only packets whose port is known, because it may be a published one. */
 function mayBeForHost(frame: Buffer): boolean {
   const address = frame.readUInt16BE(12) === 0x86dd ? frame.subarray(38, 54) : frame.subarray(30, 34);
-  return (
-    address[0] === 0xfe ||
-    CASTS.some(({ host, uplink }) => [host, uplink].some(({ ip }) => address.equals(ipBytes(ip))))
-  );
+  return address[0] === 0xfe || HOST_ADDRESSES.some((each) => address.equals(each));
 }
 
 /** Checks frames that have their sender's MAC address. Every second one is for that of db. */
