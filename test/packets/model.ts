@@ -99,7 +99,8 @@ export class Model {
       destination === GATEWAY[4] ||
       destination === GATEWAY[6] ||
       to.ip !== destination ||
-      from.ip !== datagram.source
+      // An ICMP error may quote a packet to another address of its container.
+      !this.#ownedBy(device, from.ip)
     )
       return false;
     const source = this.#hairpins.get(keyOf(datagram));
