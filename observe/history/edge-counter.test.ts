@@ -173,3 +173,37 @@ test('the traffic to one address is divided among the domains of its connections
     ['client a.example allowed opened=2 sent=67', 'client b.example allowed opened=1 sent=1033'],
   );
 });
+
+test('a connection that begins after the counters were read belongs to the next count', () => {
+  const { counter, table } = setUp();
+  const event = sampleEvent({ destination: '198.51.100.7', destinationEndpoint: 0, destinationIdentity: 2 });
+  const kind = { ...packetKind(event, sampleNames), ...ALLOWED };
+  const connect = (name: string, time: number) =>
+    counter.addFlow(
+      { ...kind, destination: { ...kind.destination, dnsNames: [name] } },
+      occurrenceAt(time, 4242),
+    );
+  const count = (opened: number, time: number) =>
+    counter.addTraffic(
+      { ...event, isAudited: false, opened, accepted: 0, refused: 0, sent: 0, received: 0 },
+      time,
+    );
+  connect('a.example', 1990);
+  connect('b.example', 1999);
+  connect('c.example', 2001);
+  count(1, 2000);
+  connect('d.example', 3990);
+  count(3, 4000);
+  // The datapath has had no room to count the first of these. That must not shift the names of later connections.
+  connect('e.example', 4500);
+  connect('e.example', 5000);
+  count(1, 6000);
+  connect('f.example', 7000);
+  count(1, 8000);
+  assert.deepEqual(
+    table.rows().map((row) => `${endsOf(row)} ${countsOf(row)}`),
+    Object.entries({ a: 2000, b: 4000, c: 4000, d: 4000, e: 6000, f: 8000 }).map(
+      ([name, time]) => `client ${name}.example allowed lastSeen=${time} opened=1`,
+    ),
+  );
+});

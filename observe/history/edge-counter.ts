@@ -109,7 +109,7 @@ export class EdgeCounter {
     ];
     const ends = { source, destination, protocol: protocolName(traffic.protocol) };
     const verdict = traffic.isAudited ? 'audited' : 'allowed';
-    const shares = this.#shares.take(ends, verdict, traffic.opened);
+    const shares = this.#shares.take(ends, verdict, traffic.opened, now);
     if (shares.length === 0) shares.push({ domain: '', of: (total) => total });
     for (const share of shares) {
       const totals = this.#findRow(this.#findEdge(ends, verdict, share.domain))?.[1];
@@ -123,7 +123,7 @@ export class EdgeCounter {
   /** Counts a flow if it is a request, a drop or a denial. The datapath counts allowed connections itself. */
   addFlow(kind: FlowKind, occurrence: Occurrence): void {
     const verdict = edgeVerdict(kind);
-    this.#shares.add(kind, verdict);
+    this.#shares.add(kind, verdict, occurrence);
     if (verdict === 'allowed' && kind.type !== 'drop' && !hasRequest(kind)) return;
     const causeDependsOnPath = verdict !== 'allowed' && occurrence.path !== undefined;
     // Denied requests of one kind can differ in their path, and so in their row. The cache cannot be used for them.
