@@ -11,11 +11,9 @@ export const deadlinesSubsystem = defineSubsystem({
   needs: [storeSubsystem], // Its lock keeps a second agent from the file.
   open: ({ config }) => {
     const words = [...process.execArgv, ...process.argv.slice(1)].filter((word) => word !== ONCE);
-    // All processes of a plugin or a pod end with its agent, so a timer would be of no use. Their runtime restarts them.
-    const deadlines = isContained()
-      ? undefined
-      : new DeadlineTimer(join(config.stateDir, TIMER_FILE), [process.execPath, ...words, ONCE]);
-    return { deadlines, close: () => deadlines?.close() };
+    const command = [process.execPath, ...words, ONCE];
+    const deadlines = new DeadlineTimer(join(config.stateDir, TIMER_FILE), command, !isContained());
+    return { deadlines, close: () => deadlines.close() };
   },
 });
 

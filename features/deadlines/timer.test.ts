@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -11,10 +11,10 @@ import { DeadlineTimer } from './timer.ts';
 const FAR = 4_000_000_000_000;
 
 /** Returns a timer whose command renames its file to `done`, which also ends it. */
-function timerIn(context: TestContext) {
+function timerIn(context: TestContext, outlivesAgent = true) {
   const folder = mkdtempSync(join(tmpdir(), 'weir-timer-'));
   const [file, done] = [join(folder, 'deadline'), join(folder, 'done')];
-  const timer = new DeadlineTimer(file, ['mv', file, done]);
+  const timer = new DeadlineTimer(file, ['mv', file, done], outlivesAgent);
   context.after(() => {
     rmSync(folder, { recursive: true });
     timer.close();
@@ -55,6 +55,15 @@ test('a timer that was killed is replaced', async (context) => {
   await ended(id);
   timer.set('rules', FAR);
   assert.notEqual(read()[0], id);
+});
+
+test("only a plugin's timer writes to the agent's standard error", (context) => {
+  const outputOf = (outlivesAgent: boolean): string => {
+    const { timer, read } = timerIn(context, outlivesAgent);
+    timer.set('rules', FAR);
+    return readlinkSync(`/proc/${read()[0]}/fd/2`);
+  };
+  assert.deepEqual([outputOf(true), outputOf(false)], ['/dev/null', readlinkSync('/proc/self/fd/2')]);
 });
 
 test('the timer runs its command when the agent has ended and the deadline has passed', async (context) => {

@@ -199,7 +199,7 @@ export const expirySubsystem = defineSubsystem({
       if (protector.nextEnd <= Date.now())
         for (const reason of (await audited({ audit }, 'protect.expire', () => protector.expire())).notes)
           log.warn('learning has ended without the connections of a host', { reason });
-      deadlines?.set('protect', protector.nextEnd);
+      deadlines.set('protect', protector.nextEnd);
       const left = protector.nextEnd - Date.now();
       if (left === Infinity) return undefined;
       return left > 0 ? Math.min(left, WAIT_MS) : RETRY_MS;
@@ -210,7 +210,7 @@ export const expirySubsystem = defineSubsystem({
       task.wake();
       try {
         // The timer must be set before the command returns.
-        deadlines?.set('protect', protector.nextEnd);
+        deadlines.set('protect', protector.nextEnd);
       } catch {
         // The task tries again, and reports the error.
       }
@@ -225,7 +225,7 @@ export const expirySubsystem = defineSubsystem({
       if (task === undefined) return;
       await Promise.all([task.stop(), protector.withdrawal.withdraw(Infinity)]);
       await redirect.loading;
-      deadlines?.set('protect', Infinity);
+      deadlines.set('protect', Infinity);
     };
     return { serve: () => void (task = supervisor.start(options)), close };
   },

@@ -57,17 +57,17 @@ test('an allow that ends by itself has a line in the audit log', async () => {
 });
 
 test('an agent that stops suspends the timed allows, unless a timer ends them or it has never served', async () => {
-  const stepsOf = async (deadlines: object | undefined, serves: boolean): Promise<string[]> => {
+  const stepsOf = async (outlivesAgent: boolean, serves: boolean): Promise<string[]> => {
     const steps: string[] = [];
     const allows = { suspendTimed: () => steps.push('suspend'), review: () => steps.push('review') };
-    const subsystem = await lastReviewSubsystem.open({ allows, deadlines } as never);
+    const subsystem = await lastReviewSubsystem.open({ allows, deadlines: { outlivesAgent } } as never);
     if (serves) await subsystem.serve?.();
     await subsystem.close?.();
     return steps;
   };
-  assert.deepEqual(await stepsOf(undefined, true), ['suspend']);
-  assert.deepEqual(await stepsOf({}, true), ['review']);
-  assert.deepEqual(await stepsOf(undefined, false), []);
+  assert.deepEqual(await stepsOf(false, true), ['suspend']);
+  assert.deepEqual(await stepsOf(true, true), ['review']);
+  assert.deepEqual(await stepsOf(false, false), []);
 });
 
 test('a wrong weir.localhost keeps a container from starting, but not from being restored', async () => {

@@ -108,7 +108,7 @@ export const allowsSubsystem = defineSubsystem({
       {
         ...inputs,
         isProtected,
-        setDeadline: (time) => inputs.deadlines?.set('allows', time),
+        setDeadline: (time) => inputs.deadlines.set('allows', time),
         trace: (query) => traceHere(inputs, query),
         traceInCluster: (query) => traceContainers(inputs, query),
         allEndpoints: () => clusterEndpoints(inputs),
@@ -142,7 +142,7 @@ export const allowsSubsystem = defineSubsystem({
   },
 });
 
-/** Leaves no allow behind that could outlast its time: an agent without a timer suspends them when it stops. */
+/** Leaves no allow behind that could outlast its time: an agent whose timer ends with it suspends them when it stops. */
 export const lastReviewSubsystem = defineSubsystem({
   name: 'allows of a stopped agent',
   needs: [
@@ -153,7 +153,7 @@ export const lastReviewSubsystem = defineSubsystem({
   open: ({ allows, deadlines }) => {
     let hasServed = false;
     const close = async (): Promise<void> => {
-      if (hasServed) await (deadlines === undefined ? allows.suspendTimed() : allows.review());
+      if (hasServed) await (deadlines.outlivesAgent ? allows.review() : allows.suspendTimed());
     };
     return { serve: () => void (hasServed = true), close };
   },

@@ -33,6 +33,15 @@ async function expectEnd(host: LabHost, client: string) {
   await eventually(() => host.run(['test', '!', '-S', '/run/weir/weir.sock']));
 }
 
+/** Runs `weir agent --once`, which must still have its lock at the moment of its exit. */
+async function expectLockUntilExit(host: LabHost) {
+  const probe = `import { spawnSync } from 'node:child_process';
+    process.on('exit', () => console.log('lock taken:', spawnSync('flock', ['--nonblock', '${LOCK}', 'true']).status === 1));`;
+  const options = `NODE_OPTIONS=--import=data:text/javascript,${encodeURIComponent(probe)}`;
+  await eventually(() => host.run(['flock', '--nonblock', LOCK, 'true']));
+  assert.match(await host.run(['env', options, WEIR, 'agent', '--once']), /lock taken: true/);
+}
+
 /** Starts the agent while `flock` stands in for a slow run of the timer. The agent and `weir cleanup` must wait for it. */
 async function startDuringTimerRun(host: LabHost) {
   const holder = host.machine.background(['flock', '-F', LOCK, 'sh', '-c', 'echo held; exec sleep 1d']);
@@ -62,6 +71,7 @@ test('an allow expires after a kill of the agent, and the timer waits for the ne
   await expectEnd(host, 'box');
   const [timer, deadline] = (await host.run(['cat', '/var/lib/weir/deadline'])).split(' ');
   assert.ok(Number(deadline) > Date.now() / 1_000 + 600);
+  await expectLockUntilExit(host);
   await startDuringTimerRun(host);
   await host.weir('allow', 'box', '--remove', 'server:80');
   await eventually(() => host.run(['sh', '-c', `! grep -qs weir-deadline /proc/${timer}/cmdline`]));
@@ -85,6 +95,33 @@ test('learning for a time ends after a kill of the agent', async (host) => {
   await host.agent();
   await eventually(async () => assert.match(await host.weir('protect', '--list'), /^learner +enforced/m));
   await protect(host, { action: 'remove', names });
+});
+
+// A file stands in for systemd's cgroup. unit-features.long.test.ts freezes the real unit.
+test('the timer leaves the cgroup of an agent that systemd has started, and of no other', async (host) => {
+  const code = `import { DeadlineTimer } from '${import.meta.resolve('../../features/deadlines/timer.js')}';
+    const timer = new DeadlineTimer('deadline', ['true']);
+    timer.set('rules', 4e12);
+    timer.set('rules', Infinity);`;
+  const script = `mount -t tmpfs none /sys/fs/cgroup; cd /sys/fs/cgroup; mkdir init.scope; touch init.scope/cgroup.procs
+    "$@"; cat init.scope/cgroup.procs`;
+  const moved = (...variables: string[]) =>
+    host.run([
+      'unshare',
+      '--mount',
+      'sh',
+      '-ec',
+      script,
+      'sh',
+      'env',
+      ...variables,
+      process.execPath,
+      '--input-type=module',
+      '-e',
+      code,
+    ]);
+  assert.match(await moved('INVOCATION_ID=1'), /^\d+$/);
+  assert.equal(await moved('-u', 'INVOCATION_ID'), '');
 });
 
 test.long('an allow expires although the agent is frozen', async (host) => {

@@ -129,6 +129,21 @@ plugin.test.long(
   },
 );
 
+plugin.test.long('an allow expires although the plugin is frozen', async (host) => {
+  await start(host, 'box', { network: NETWORK, labels: ['role=client', 'weir.egress=none'] });
+  const url = `http://${await addressOf(host, 'server', NETWORK)}:80`;
+  await host.weir('allow', 'box', 'server:80', '--for', '1h');
+  await eventually(async () => assert.deepEqual([...(await reachable(host, 'box', [url]))], [url]));
+  const pid = (await pidOfPlugin(host)) ?? 0;
+  await host.weir('allow', 'box', 'server:80', '--for', '10s');
+  process.kill(pid, 'SIGSTOP');
+  await until('the timer kills the agent', async () => (await pidOfPlugin(host)) !== pid, 120_000);
+  await eventually(async () => assert.equal((await reachable(host, 'box', [url])).size, 0));
+  assert.match(host.dockerdLog(Infinity), /killing the agent, which is frozen/);
+  assert.deepEqual(await verdicts(host), ADMITTED);
+  await remove(host, 'box');
+});
+
 plugin.test.long('Docker restarts a killed plugin, also if dockerd was killed too', async (host) => {
   const pid = (await pidOfPlugin(host)) ?? 0;
   process.kill(pid, 'SIGKILL');

@@ -266,6 +266,22 @@ test('an allow expires while the service is stopped, and weir.socket then starts
   await eventually(() => sh('systemctl is-active weir'));
 });
 
+test('an allow expires while the service is frozen, and the agent returns when it is thawed', async () => {
+  await sh('weir allow named web:80 --for 1h');
+  const web = await sh("docker inspect -f '{{.NetworkSettings.Networks.shop.IPAddress}}' web");
+  await expectHello(() => fetchIn('named', `${web}/public`));
+  await sh('rm /var/lib/weir/deadline.log; weir allow named web:80 --for 10s; systemctl freeze weir');
+  try {
+    await eventually(() => sh('journalctl -t weir | grep "killing the agent"'));
+    await eventually(() => sh('cat /var/lib/weir/deadline.log >&2; test ! -e /var/lib/weir/deadline'));
+    await assert.rejects(fetchIn('named', `${web}/public`), /timed out|Timeout/);
+  } finally {
+    await sh('systemctl thaw weir');
+  }
+  await eventually(() => sh('weir status'));
+  await expectRules();
+});
+
 test('a restart keeps the proxy, etcd and the rules', async () => {
   await expectRules();
   const programs = await sh('pidof haproxy etcd');

@@ -47,7 +47,7 @@ const NOT_WITH_PLUGIN = [
   'bridge-names', // likewise
   'bridge-programs', // likewise
   'bridges', // likewise
-  'deadlines', // the plugin has no timer
+  'deadlines', // the plugin's timer ends with its agent
   'page-decisions', // the plugin does not serve the page
   'tutorial', // protects containers on a bridge
   'quickstart', // starts its own agent
