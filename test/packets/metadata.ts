@@ -21,11 +21,19 @@ export interface Metadata {
   tcIndex?: number;
 }
 
+interface Afterwards {
+  tunnel: TunnelKey | undefined;
+  tcIndex: number;
+  priority: number;
+  /** Whether the packet has the type PACKET_HOST. A network stack ignores frames for other hosts. */
+  isForReceiver: boolean;
+}
+
 /** Linux exchanges the ends between setting and reading a key, so the other host is the local end in both cases here. */
 const SOURCE = `
 #include <bpf/bpf_endian.h>
 char _license[] SEC("license") = "Dual BSD/GPL";
-struct metadata { __u32 host[4]; __u32 family; __u32 identity; __u32 vlan; __u32 tc_index; __u32 priority; };
+struct metadata { __u32 host[4]; __u32 family; __u32 identity; __u32 vlan; __u32 tc_index; __u32 priority; __u32 type; };
 struct { __uint(type, BPF_MAP_TYPE_ARRAY); __uint(max_entries, 1); __type(key, __u32); __type(value, struct metadata); } metadata SEC(".maps");
 struct { __uint(type, BPF_MAP_TYPE_PROG_ARRAY); __uint(max_entries, 1); __type(key, __u32); __type(value, __u32); } tested SEC(".maps");
 
@@ -57,7 +65,7 @@ SEC("tc") int wrap(struct __sk_buff *skb)
 		return -2;
 	skb->tc_index = data->tc_index;
 	action = call_tested(skb);
-	*data = (struct metadata){ .tc_index = skb->tc_index, .priority = skb->priority };
+	*data = (struct metadata){ .tc_index = skb->tc_index, .priority = skb->priority, .type = skb->pkt_type };
 	if (!bpf_skb_get_tunnel_key(skb, &key, sizeof(key), 0)) {
 		data->family = 4;
 		data->host[2] = bpf_htonl(0xffff);
@@ -69,7 +77,7 @@ SEC("tc") int wrap(struct __sk_buff *skb)
 	data->identity = key.tunnel_id;
 	return action;
 }`;
-const AT = { family: 16, identity: 20, vlan: 24, tcIndex: 28, priority: 32, end: 36 } as const;
+const AT = { family: 16, identity: 20, vlan: 24, tcIndex: 28, priority: 32, type: 36, end: 40 } as const;
 const FIRST = Buffer.alloc(4);
 
 let wrapper: BpfObject | undefined;
@@ -90,7 +98,7 @@ export function runWithMetadata(
   program: number,
   run: Parameters<typeof testRun>[1],
   metadata: Metadata,
-): ReturnType<typeof testRun> & { tunnel: TunnelKey | undefined; tcIndex: number; priority: number } {
+): ReturnType<typeof testRun> & Afterwards {
   wrapper ??= BpfObject.load(compile(SOURCE), { name: 'metadata' });
   const descriptor = Buffer.alloc(4);
   descriptor.writeUInt32LE(program);
@@ -100,5 +108,12 @@ export function runWithMetadata(
   const after = wrapper.map('metadata').lookup(FIRST)!;
   const tunnel = { host: addressFromBytes(after, 0), identity: after.readUInt32LE(AT.identity) };
   const [tcIndex, priority] = [after.readUInt32LE(AT.tcIndex), after.readUInt32LE(AT.priority)];
-  return { ...result, tcIndex, priority, tunnel: after.readUInt32LE(AT.family) === 0 ? undefined : tunnel };
+  const isForReceiver = after.readUInt32LE(AT.type) === 0;
+  return {
+    ...result,
+    tcIndex,
+    priority,
+    isForReceiver,
+    tunnel: after.readUInt32LE(AT.family) === 0 ? undefined : tunnel,
+  };
 }

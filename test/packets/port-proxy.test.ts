@@ -1,9 +1,10 @@
 /** Connections with rules on requests at the ports of Docker's bridges: both legs through the proxy. */
 import assert from 'node:assert/strict';
 import { PolicyDirection } from '../../bpf/index.ts';
+import { readFrame } from '../support/frame.ts';
 import { CASTS, type Role } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
-import { packetFrom, packetTo } from './case.ts';
+import { leaving, packetFrom, packetTo, pass } from './case.ts';
 import { PEER_ANY } from './policy-entries.ts';
 import { assertRedirected, assertVerdict, between, PortRig, SETTINGS } from './port-rig.ts';
 import { sentByProxy, withSlot } from './proxy-frame.ts';
@@ -31,7 +32,7 @@ const entering = (packet: Packet, destination: string): Packet =>
 const deliveredTo = (role: Role, packet: Packet): Packet =>
   packet.ethernet({ source: role.gatewayMac, destination: role.mac });
 
-for (const { family, web, db, client, world, partner } of CASTS) {
+for (const { family, web, db, client, stranger, world, partner } of CASTS) {
   const test = (title: string, run: () => void): void => ports.test(`${title} (${family})`, run);
   const [syn, synAck] = [between(web, db).tcp(), between(db, web).tcp(REPLY)];
   const [out, ofWorld] = [packetFrom(web, world.ip).tcp(), packetTo(web, world.ip).tcp(REPLY)];
@@ -94,5 +95,63 @@ for (const { family, web, db, client, world, partner } of CASTS) {
     checkRequests(db, 'ingress');
     rig.maps.slot.delete({ egress: 0, ingress: SET, egressAudited: 0, ingressAudited: 0 });
     assertVerdict(ports.send(web, syn), 'DROP_NO_REQUEST_PROXY');
+  });
+
+  test("the proxy's stack takes the frames of both ports, and those of the proxy are counted", () => {
+    checkRequests(db, 'ingress');
+    assert.ok(ports.send(web, syn).isForReceiver);
+    assert.ok(ports.receive(db, packetTo(db, world.ip).tcp(), OUTSIDE).isForReceiver);
+    const before = rig.metric(0, 2).packets;
+    for (const packet of [synAck, syn]) assertVerdict(ofProxy(packet), 'redirected');
+    assert.equal(rig.metric(0, 2).packets, before + 2n);
+  });
+
+  test("the proxy's connection to a container on another bridge leaves by the gateway", () => {
+    const far = packetFrom(web, stranger.ip).tcp();
+    checkRequests(web, 'egress');
+    assertRedirected(ports.send(web, far), withSlot(far, SLOT));
+    assertRedirected(ofProxy(far), entering(far, web.gatewayMac));
+  });
+
+  test("the proxy's MAC address passes the server's rules only on a connection of the proxy", () => {
+    ports.restrict(db, 'ingress', { peer: web.identity });
+    assertVerdict(ports.carry(web, db, entering(syn, db.mac)), 'DROP_POLICY');
+    checkRequests(db, 'ingress');
+    ports.send(web, syn);
+    ofProxy(syn);
+    assertVerdict(ports.carry(web, db, entering(syn, db.mac)), 'passes');
+  });
+
+  test('a router with rules on requests gets no routed connection', () => {
+    const routed = packetTo(db, world.ip).ip({ destination: partner.ip }).tcp();
+    checkRequests(db, 'ingress');
+    assertVerdict(ports.receive(db, routed, OUTSIDE), 'DROP_NOT_ROUTABLE');
+    assertVerdict(ports.receive(db, routed.tcp({ destinationPort: 81 }), OUTSIDE), 'passes');
+  });
+
+  test('the proxy takes no connection to a container on a network of weir', () => {
+    ports.moveToWeir(stranger);
+    checkRequests(web, 'egress');
+    assertVerdict(ports.send(web, packetFrom(web, stranger.ip).tcp()), 'DROP_NOT_ROUTABLE');
+  });
+
+  test('a container on a network of weir reaches one on a bridge through its own proxy', () => {
+    const asked = packetFrom(stranger, db.ip).tcp();
+    const answered = packetTo(stranger, db.ip).tcp(REPLY);
+    ports.moveToWeir(stranger);
+    rig.prefix(db.ip, world.identity);
+    checkRequests(stranger, 'egress');
+    pass(rig, leaving(stranger), asked);
+    assertRedirected(ofProxy(answered), answered.ip({ ttl: 63 }));
+    assert.equal(ofProxy(asked).retval, 0, "the host's stack forwards the proxy's connection");
+  });
+
+  test('a connection to the world is reset when its last rules on requests are gone', () => {
+    checkRequests(web, 'egress');
+    ports.send(web, out);
+    ofProxy(ofWorld);
+    ports.restrict(db, 'ingress'); // begins a generation without rules on requests
+    const { verdict, data } = ports.send(web, out.tcp({ flags: 'A' }));
+    assert.deepEqual([verdict, readFrame(data)['tcp']?.['flags']], ['DROP_LEFT_PROXY', 'R']);
   });
 }

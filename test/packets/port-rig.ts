@@ -22,6 +22,12 @@ export interface Outcome {
   data: Buffer;
   tcIndex: number;
   priority: number;
+  isForReceiver: boolean;
+}
+
+interface End {
+  address: string;
+  port: number;
 }
 
 export class PortRig {
@@ -73,6 +79,19 @@ export class PortRig {
     }
   }
 
+  /** Takes a container off its bridge, and puts it on a network of weir. */
+  moveToWeir(role: Role): void {
+    for (const address of [role.ip4, role.ip6]) this.#rig.maps.bridged.delete(address);
+    this.#rig.place(role);
+  }
+
+  /** Publishes a port of a container at a port of the host, as Docker does. */
+  publish(outer: End, inner: End, protocol = 6): void {
+    const rest = { protocol, flags: 0, id: 0, slots: 0, affinity: 0 };
+    this.#rig.maps.published.set({ ...rest, ...outer }, { ...rest, ...inner });
+    this.#rig.maps.published.set({ ...rest, ...inner }, { ...rest, ...outer });
+  }
+
   /** Leaves a container only these entries in a direction. */
   restrict(
     { identity: subject }: Role,
@@ -100,6 +119,11 @@ export class PortRig {
     return this.#run('from_l7', 'bridge', frame, {});
   }
 
+  /** Handles a frame of the agent's DNS proxy, whose device is `bridge`. */
+  sendOfAgent(frame: Packet): Outcome {
+    return this.#run('from_proxy', 'bridge', frame, {});
+  }
+
   /** Takes a frame through both ports. `routed` is what the host makes of it between them. */
   carry(from: Role, to: Role, frame: Packet | Buffer, routed?: Packet): Outcome {
     const sent = this.send(from, frame);
@@ -112,7 +136,7 @@ export class PortRig {
   }
 
   #run(
-    program: 'from_bridged' | 'to_bridged' | 'from_l7',
+    program: 'from_bridged' | 'to_bridged' | 'from_l7' | 'from_proxy',
     device: string,
     frame: Packet | Buffer,
     how: Metadata & { from?: string },

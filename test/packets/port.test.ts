@@ -25,15 +25,8 @@ for (const { family, web, webBack, db, client, stranger, host, world, partner, u
     assertVerdict(ports.carry(web, db, syn.tcp(ACK)), 'passes');
   };
   /** Publishes port 80 of db as 8080. */
-  const publish = (address = unspecified): void => {
-    const rest = { protocol: 6, flags: 0, id: 0, slots: 0, affinity: 0 };
-    const [outer, inner] = [
-      { ...rest, address, port: 8080 },
-      { ...rest, address: db.ip, port: 80 },
-    ];
-    rig.maps.published.set(outer, inner);
-    rig.maps.published.set(inner, outer);
-  };
+  const publish = (address = unspecified): void =>
+    ports.publish({ address, port: 8080 }, { address: db.ip, port: 80 });
 
   test('replies need no rule, and a new deny cuts both directions', () => {
     ports.restrict(db, 'egress');

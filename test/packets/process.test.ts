@@ -10,6 +10,7 @@ import type { Event } from '../../bpf/index.ts';
 import { Netlink } from '../../base/kernel/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { packetFrom } from './case.ts';
+import { PortRig, SETTINGS } from './port-rig.ts';
 import { Rig } from './rig.ts';
 
 /** PROC_PID_INIT_INO of Linux. */
@@ -20,6 +21,8 @@ const command = readFileSync('/proc/self/comm', 'latin1').trimEnd();
 before(async () => {
   attachSockets(rig.folder, () => {});
   await rig.attach('from_container', CASTS[0].web.name);
+  await rig.attach('from_bridged', CASTS[0].client.name);
+  await rig.attach('to_bridged', CASTS[0].client.name);
 });
 after(() => rig.close());
 
@@ -70,3 +73,49 @@ for (const { family, web, db } of CASTS) {
     assert.deepEqual([event?.pid, event?.command], [0, '']);
   });
 }
+
+/** Gives this process an address on one end of the pair of `client`, and a route to a peer at the other end. */
+function reach(device: string, own: string, peer: string, mac: string): void {
+  const netlink = Netlink.open();
+  const ifindex = rig.ifindex(device);
+  netlink.addAddress(ifindex, `${own}/32`);
+  netlink.addRoute({ destination: `${peer}/32`, ifindex });
+  netlink.addNeighbour({ ifindex, address: peer, mac });
+  netlink.close();
+}
+
+/** Returns the verdict on a new connection of this process. */
+async function verdictOf(localAddress: string, host: string, port: number): Promise<Event> {
+  const stream = connect({ localAddress, host, port }).on('error', () => {});
+  try {
+    return await eventOf(EventType.EVENT_POLICY_VERDICT, port);
+  } finally {
+    stream.destroy();
+  }
+}
+
+const [{ client, host, world, partner }] = CASTS;
+
+test(
+  'on a bridge, a connection of the host is the world if its process is docker-proxy',
+  { timeout: 60_000 },
+  async () => {
+    const ports = new PortRig(rig);
+    ports.reset();
+    reach(client.name, host.ip, client.ip, client.mac);
+    const names = [command, `?${command.slice(1)}`, `${command.slice(0, -1)}?`];
+    const identities: number[] = [];
+    for (const [at, relayCommand] of names.entries()) {
+      ports.publish({ address: '0.0.0.0', port: 8000 + at }, { address: client.ip, port: 7010 + at });
+      rig.maps.bridges.set(0, { ...SETTINGS, relayCommand });
+      identities.push((await verdictOf(host.ip, client.ip, 7010 + at)).sourceIdentity);
+    }
+    assert.deepEqual(identities, [world.identity, host.identity, host.identity]);
+  },
+);
+
+test('on a bridge, a verdict names the process of the socket', { timeout: 60_000 }, async () => {
+  new PortRig(rig).reset();
+  reach(`${client.name}-c`, world.ip, partner.ip, client.gatewayMac);
+  assertIsOfThisProcess(await verdictOf(world.ip, partner.ip, 7020));
+});

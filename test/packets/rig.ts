@@ -45,6 +45,8 @@ export interface Sent {
   mark: number;
   /** Where the VXLAN device would send the packet. Only a packet that was sent with `metadata` shows that. */
   tunnel?: TunnelKey | undefined;
+  /** Whether the packet has the type PACKET_HOST. That needs `metadata`, too. */
+  isForReceiver?: boolean | undefined;
 }
 
 export function endpointOf(role: Role, ifindex: number): Endpoint {
@@ -265,10 +267,10 @@ export class Rig {
     const [fd, run] = [this.programFd(program), { data: bytes, checksumComplete, context }];
     const result =
       metadata === undefined
-        ? { ...testRun(fd, run), tunnel: undefined }
+        ? { ...testRun(fd, run), tunnel: undefined, isForReceiver: undefined }
         : runWithMetadata(fd, run, metadata);
-    const { retval: action, data, tunnel } = result;
-    return { action, bytes: data, events: this.events(), mark: result.mark, tunnel };
+    const { retval: action, data, tunnel, isForReceiver } = result;
+    return { action, bytes: data, events: this.events(), mark: result.mark, tunnel, isForReceiver };
   }
 
   /** Returns the events since the last call. */
@@ -285,7 +287,9 @@ export class Rig {
 
   /** Attaches a program to a real device. */
   async attach(program: ProgramName, device: string): Promise<void> {
-    const direction = program === 'to_container' || program === 'to_host_device' ? 'egress' : 'ingress';
+    const direction = ['to_container', 'to_host_device', 'to_bridged'].includes(program)
+      ? 'egress'
+      : 'ingress';
     await this.#object.attach(program, { name: device, ifindex: this.ifindex(device) }, direction);
   }
 
