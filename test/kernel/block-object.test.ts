@@ -42,3 +42,18 @@ test('the XDP program is loaded once, and closed with the others', () => {
   object.close();
   assert.equal(new Set(programs).size, 2);
 });
+
+test('loading on a worker thread replaces maps of another layout too, and reports other failures', async () => {
+  using bpffs = scratchBpffs();
+  const folder = join(bpffs.path, 'maps');
+  const former = await BlockObject.loadAsync(folder, undefined, 100);
+  rmSync(join(folder, 'weir_block_prefix'));
+  pinObject(former.maps.address.fd, join(folder, 'weir_block_prefix'));
+  const { keySize } = former.maps.prefix;
+  former.close();
+  const object = await BlockObject.loadAsync(folder, undefined, 200);
+  const found = [object.maps.address.maxEntries, object.maps.prefix.keySize];
+  object.close();
+  assert.deepEqual(found, [200, keySize]);
+  await assert.rejects(BlockObject.loadAsync(folder, undefined, 0), { code: 'KERNEL_REFUSED' });
+});

@@ -20,11 +20,13 @@ import { type Metadata, runWithMetadata } from './metadata.ts';
 import { inWireguard } from './real-arrivals.ts';
 import { sharedRig } from './rig.ts';
 import { METADATA } from './way.ts';
+import { runXdp } from './xdp.ts';
 
 const { BLOCK_OPENS, BLOCK_DIRECT, BLOCK_RELAYED } = BlockFlag;
 const [TCP, UDP, SCTP] = [6, 17, 132];
 const [HOP_BY_HOP, ROUTING, DESTINATION] = [0, 43, 60];
 const [SHOT, NEXT] = [2, 0xffff_ffff];
+const [XDP_DROP, XDP_PASS] = [1, 2];
 const FOREVER = 0x7fff_ffff;
 const GROUP = 1;
 const FIRST = Buffer.alloc(4);
@@ -64,9 +66,11 @@ function isDropped(program: BlockProgram, frame: Packet | Buffer, metadata?: Met
   const [fd, run] = [object.program(program), { data: frame instanceof Packet ? frame.bytes() : frame }];
   const count = (): bigint => rig.metric(DropReason.DROP_BLOCKED, program === 'sent' ? 2 : 1).packets;
   const before = count();
-  const { retval } = metadata === undefined ? testRun(fd, run) : runWithMetadata(fd, run, metadata);
-  assert.deepEqual([retval, count() - before], retval === SHOT ? [SHOT, 1n] : [NEXT, 0n]);
-  return retval === SHOT;
+  const runPlain = program === 'xdp' ? runXdp : testRun;
+  const { retval } = metadata === undefined ? runPlain(fd, run) : runWithMetadata(fd, run, metadata);
+  const [drop, pass] = program === 'xdp' ? [XDP_DROP, XDP_PASS] : [SHOT, NEXT];
+  assert.deepEqual([retval, count() - before], retval === drop ? [drop, 1n] : [pass, 0n]);
+  return retval === drop;
 }
 
 function check(
@@ -145,9 +149,15 @@ for (const cast of CASTS) {
   test(`${family}: packets to a blocked address are dropped, except DHCP, multicast and broadcast`, () => {
     const [group, all] = is4 ? ['224.0.0.18', '255.255.255.255'] : ['ff05::2', 'ff02::1'];
     for (const address of [world.ip, group, all]) list(address);
-    const drops = { sent, tcp: outbound.tcp(), later: sent.payload(long).fragment(8, 8) };
+    const dhcpPorts = { sourcePort: is4 ? 68 : 546, destinationPort: is4 ? 67 : 547 };
+    const drops = {
+      sent,
+      tcp: outbound.tcp(dhcpPorts),
+      withoutPorts: cut(sent, 2),
+      later: sent.payload(long).fragment(8, 8),
+    };
     const passes = {
-      dhcp: sent.udp({ sourcePort: is4 ? 68 : 546, destinationPort: is4 ? 67 : 547 }),
+      dhcp: sent.udp(dhcpPorts),
       group: sent.ip({ destination: group }),
       all: sent.ip({ destination: all }),
       unlisted: sent.ip({ destination: partner.ip }),
@@ -209,7 +219,7 @@ for (const cast of CASTS) {
     check({ drops: { tooMany, truncated: cut(tooMany, 2) } });
   });
 
-  for (const program of ['tc', 'boot'] as const)
+  for (const program of ['tc', 'boot', 'xdp'] as const)
     test(`${family}: the program "${program}" drops all IP packets of a source except DHCP`, () => {
       list(world.ip);
       const dhcp = is4 ? { sourcePort: 67, destinationPort: 68 } : { sourcePort: 547, destinationPort: 546 };
@@ -287,5 +297,19 @@ for (const cast of CASTS) {
       ],
       [false, true, true],
     );
+  });
+
+  test(`${family}: a frame of a VLAN to a blocked address is left to its device`, METADATA, () => {
+    list(world.ip);
+    assert.deepEqual(
+      [5, 0x2000].map((vlan) => isDropped('sent', sent, { vlan })),
+      [false, true],
+    );
+  });
+
+  test(`${family}: XDP leaves lists for some packets, and frames without room for ports, to tc`, () => {
+    listFor(world.ip, port80(TCP));
+    list(partner.ip);
+    check({ drops: { whole: cut(unlisted, 4) }, passes: { syn, short: cut(unlisted, 3) } }, 'xdp');
   });
 }
