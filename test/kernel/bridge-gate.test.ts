@@ -2,16 +2,25 @@
 // past the index: only the commands and the boot use these parts of the feature
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { createSocket, type Socket } from 'node:dgram';
+import { on } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { after, test } from 'node:test';
-import { gateTables, hasClsact, hasFeature, inNetworkNamespace, Netlink } from '../../base/kernel/index.ts';
+import {
+  gateTables,
+  hasClsact,
+  hasFeature,
+  inNetworkNamespace,
+  Netlink,
+  openAnyAddress,
+} from '../../base/kernel/index.ts';
 import { DatapathObject, detachQueryGate, hasQueryGate } from '../../bpf/index.ts';
 import { dockerFolder } from '../../driver/index.ts';
 import { gateAtBoot, releaseBridges } from '../../features/bridges/choice.ts';
 import { Gate } from '../../features/bridges/gate.ts';
 import { requireQueryGate, requireSupport } from '../../features/bridges/requirements.ts';
 import { liftGate, listWaiting } from '../../features/bridges/without-agent.ts';
-import { ADMITTED, DockerResolvers } from '../../network/datapath/index.ts';
+import { ADMITTED, detachResolver, DOCKER_DNS, DockerResolvers } from '../../network/datapath/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { endpointOf } from '../packets/rig.ts';
 import { web } from '../support/cast.ts';
@@ -68,6 +77,28 @@ const admit = (...ports: Plugged[]): void => {
 const isHeldBack = ({ sandbox }: Plugged): boolean =>
   sandbox.run(['busybox', 'ping', '-c1', '-W1', GATEWAY]).status !== 0;
 
+const [SERVER_PORT, CLIENT_PORT] = [40_053, 40_054];
+
+function bindIn({ namespace }: Sandbox, port: number): Socket {
+  return createSocket('udp4').bind({
+    fd: inNetworkNamespace(namespace, () => openAnyAddress(4, port, 'UDP')),
+  });
+}
+
+/** Whether a datagram reaches Docker's DNS server in a container. A second one, to another loopback address, ends the wait. */
+async function reachesServer(
+  sandbox: Sandbox,
+  open = (): Socket => bindIn(sandbox, CLIENT_PORT),
+): Promise<boolean> {
+  await using server = bindIn(sandbox, SERVER_PORT);
+  await using client = open();
+  const messages = on(server, 'message');
+  for (const address of [DOCKER_DNS, '127.0.0.1'])
+    await new Promise((sent) => client.send(address, SERVER_PORT, address, sent));
+  const [message] = (await messages.next()).value as [Buffer];
+  return String(message) === DOCKER_DNS;
+}
+
 /** Writes a gate as an agent that then ends. */
 function leaveGate(): void {
   const gate = new Gate(bpffs.path);
@@ -93,6 +124,51 @@ test("the gate holds back only the ports with Docker's names that are neither ad
   assert.ok(second.sandbox.pings(GATEWAY));
   assert.deepEqual([gate.remove(), gate.remove(), gate.isIntact], [true, false, false]);
   assert.deepEqual([Gate.exists, hasQueryGate(bpffs.path)], [false, false]);
+});
+
+test("the gate keeps a waiting container from Docker's DNS server until it is admitted or exempt", async (context) => {
+  const gate = new Gate(bpffs.path);
+  context.after(() => gate.remove());
+  admit(first);
+  gate.write();
+  assert.deepEqual([await reachesServer(first.sandbox), await reachesServer(second.sandbox)], [true, false]);
+  gate.write([second.name]);
+  assert.ok(await reachesServer(second.sandbox));
+});
+
+test("the gate holds back DNS only behind a port with one of Docker's names", async (context) => {
+  const gate = new Gate(bpffs.path);
+  const rename = (name: string): void => {
+    const former = netlink.links().find(({ index }) => index === ofLxc.ifindex)!.name;
+    run(`ip link set ${former} down name ${name} && ip link set ${name} up`);
+  };
+  context.after(() => (rename(ofLxc.name), gate.remove()));
+  gate.write();
+  const held: string[] = [];
+  for (const name of [
+    'veth000000',
+    'veth00000004',
+    'xeth0000004',
+    'vxth0000004',
+    'vexh0000004',
+    'vetx0000004',
+    'veth0000004',
+  ]) {
+    rename(name);
+    if (!(await reachesServer(ofLxc.sandbox))) held.push(name);
+  }
+  assert.deepEqual(held, ['veth0000004']);
+});
+
+test("the gate leaves the queries of a waiting container to weir's filters, and lets those of the agent pass", async (context) => {
+  const [gate, resolvers] = [new Gate(bpffs.path), new DockerResolvers(object.maps)];
+  const { sandbox } = second;
+  context.after(() => (detachResolver(sandbox.namespace), resolvers.close(), gate.remove()));
+  admit(first);
+  gate.write();
+  resolvers.attach(sandbox.namespace, { endpointId: 1, guarded: 'none' });
+  assert.ok(await reachesServer(sandbox));
+  assert.ok(await reachesServer(sandbox, () => resolvers.openDatagrams(sandbox.namespace)));
 });
 
 test('a gate that has lost its program for DNS is not intact until it is written again', () => {

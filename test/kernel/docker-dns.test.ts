@@ -29,12 +29,14 @@ import { scratchBpffs } from './scratch.ts';
 
 const ENDPOINT = 0xfedc;
 const PORT = 40_053;
+/** A connection from this port gets an answer that is long enough for a length and a DNS header. */
+const ASKING_PORT = 5002;
 /** As long as the header of a DNS message. */
 const QUERY = 'query-header';
 const SERVER = `
   require('dgram').createSocket('udp4', function (query, from) { this.send(String(query).replace('query', 'docker'), from.port, from.address); })
     .bind(${PORT}, '${DOCKER_DNS}', () => {
-      require('net').createServer((socket) => socket.on('error', () => {}).end('docker')).listen(${PORT}, '${DOCKER_DNS}', () => console.log('ready'));
+      require('net').createServer((socket) => socket.on('error', () => {}).end(socket.remotePort === ${ASKING_PORT} ? '..docker-header' : 'docker')).listen(${PORT}, '${DOCKER_DNS}', () => console.log('ready'));
     });`;
 /** Prints the answers to all kinds of sockets, and the addresses from which they seem to come. */
 const CLIENT = `
@@ -204,7 +206,8 @@ test("copies Docker's answers with the endpoint, but none that the container sen
   const client = node(`
     const { createSocket } = require('dgram');
     const query = () => createSocket('udp4', () => process.exit()).bind(5000).send('${QUERY}', 53, '${DOCKER_DNS}');
-    createSocket('udp4').bind(53, '${DOCKER_DNS}').send('forged-header', 5001, '127.0.0.1', query);`);
+    const forge = (port, next) => createSocket('udp4').bind(port, '${DOCKER_DNS}').send('forged-header', 5001, '127.0.0.1', next);
+    forge(53, () => forge(${PORT + 1}, query));`);
   await once(client, 'exit');
   const copies: unknown[] = [];
   ring.consume((record) => {
@@ -213,6 +216,31 @@ test("copies Docker's answers with the endpoint, but none that the container sen
   });
   ring.close();
   assert.deepEqual(copies, [[ENDPOINT, 17, 5000, 'docker-header']]);
+});
+
+/** Returns the protocol and the message of each answer that is copied during `work`. */
+async function copiedBy(work: () => Promise<unknown>): Promise<unknown[]> {
+  const ring = new RingBuffer(object.maps.answers);
+  const copies: unknown[] = [];
+  ring.consume(() => {});
+  await work();
+  ring.consume((record) => copies.push([decodeAnswer(record).protocol, String(record.subarray(answerSize))]));
+  ring.close();
+  return copies;
+}
+
+test("copies Docker's answer over TCP without its length", async () => {
+  attach('none');
+  const script = `require('net').connect({ host: '${DOCKER_DNS}', port: 53, localPort: ${ASKING_PORT} }).resume()`;
+  assert.deepEqual(await copiedBy(() => once(node(script), 'exit')), [[6, 'docker-header']]);
+});
+
+test('copies no answers while the agent takes the queries, because it reports them itself', async (context) => {
+  attach('none');
+  context.after(serve());
+  await using own = resolvers.openDatagrams(container.namespace);
+  const ask = (): Promise<unknown> => (own.send(QUERY, 53, DOCKER_DNS), once(own, 'message'));
+  assert.deepEqual(await copiedBy(ask), []);
 });
 
 test('the guard drops raw packets to Docker that bypass the egress filter', () => {

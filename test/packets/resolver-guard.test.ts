@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { testRun } from '../../base/kernel/index.ts';
-import { loadResolver } from '../../bpf/index.ts';
+import { ConfigFlag, loadResolver } from '../../bpf/index.ts';
 import { Packet } from '../support/packet.ts';
 import { query } from './dns-message.ts';
 import { sharedRig } from './rig.ts';
@@ -55,4 +55,14 @@ test('only a whole query that a guard drops waits for the next agent', () => {
     waitingAfter('all', packet),
   );
   assert.deepEqual([waitingAfter('all', datagram), waitingAfter('tcp', datagram), ...others], [1, 0, 0, 0]);
+});
+
+test('blocked domains make guard_none hold connections back, and guard_lists all queries', () => {
+  const dropped = (): boolean[] =>
+    ['none', 'lists'].flatMap((guard) => [datagram, syn].map((packet) => isDropped(guard, packet)));
+  rig.reset();
+  assert.deepEqual(dropped(), [false, false, false, false]);
+  rig.setFlags(ConfigFlag.CONFIG_DNS_FILTER);
+  assert.deepEqual(dropped(), [false, true, true, true]);
+  rig.reset();
 });
