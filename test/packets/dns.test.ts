@@ -23,7 +23,7 @@ function fill(rig: Rig): void {
   add(rig, 'only6.weir', FRONT, ['0.0.0.0', ADDRESS6]);
 }
 
-for (const { family, web, client, db, world, group } of CASTS) {
+for (const { family, web, client, db, world, group, headerSize } of CASTS) {
   const sent = packetFrom(web, world.ip).udp({ sourcePort: 40000, destinationPort: 53 });
   const back = new Packet()
     .ethernet({ source: web.gatewayMac, destination: web.mac })
@@ -49,6 +49,11 @@ for (const { family, web, client, db, world, group } of CASTS) {
   const toDb = packetFrom(web, db.ip).udp({ sourcePort: 40000, destinationPort: 53 });
   const ignored = (name: string, asked: Buffer): Case => forwarded(name, toDb.payload(asked));
 
+  const withTrailer = (packet: Packet): Packet =>
+    packetFrom(web, db.ip)
+      .ip({ protocol: 17 })
+      .payload(Buffer.concat([packet.datagram().subarray(headerSize), Buffer.alloc(4)]));
+
   const A = query('web.weir');
   const AAAA = query('web.weir', { type: TYPE.AAAA });
 
@@ -56,6 +61,25 @@ for (const { family, web, client, db, world, group } of CASTS) {
     [
       answered('answers an A query for a service with its IPv4 address', A, response(A, ADDRESS4)),
       answered('answers an AAAA query for a service with its IPv6 address', AAAA, response(AAAA, ADDRESS6)),
+      ...['xeir', 'wxir', 'wexr', 'weix', 'weirs'].map((label) =>
+        ignored(`forwards a query for an unknown name below "${label}"`, query(`api.${label}`)),
+      ),
+      forwarded('forwards a query with bytes behind its UDP length', withTrailer(toDb.payload(A))),
+      family === 'IPv4'
+        ? answered('answers a query without a checksum without one', A, A, {
+            packet: sent.udp({ checksum: 0 }).payload(A),
+            becomes: back.udp({ checksum: 0 }).payload(response(A, ADDRESS4)),
+          })
+        : forwarded('forwards a query without a checksum', toDb.udp({ checksum: 0 }).payload(A)),
+      {
+        ...{
+          name: 'does not answer in the name of an address that cannot be forwarded',
+          where: leaving(web),
+          given: fill,
+        },
+        packet: sent.ip({ destination: family === 'IPv4' ? '127.0.0.1' : '::1' }).payload(A),
+        verdict: 'DROP_UNKNOWN_L3_TARGET',
+      },
       answered('answers a name without a dot', query('web'), response(query('web'), ADDRESS4)),
       answered('answers the longest name', query(LONG), response(query(LONG), ADDRESS4)),
       answered(

@@ -187,3 +187,13 @@ test(
     assert.deepEqual([await routeTo('fe80::a1%uplink'), await routeTo(host.ip)], ['backend', 'unchanged']);
   },
 );
+
+test("a datagram from the backend's port of another address keeps its source", OPTIONS, async () => {
+  const own = serviceAddress(CASTS[0]);
+  const socket = socketFor(own);
+  // The server has all addresses, and answers from the first one of the loopback device.
+  balance(rig, CASTS[0], [{ address: '127.0.0.2', port: FIRST }], { port: PORT, protocol: UDP });
+  socket.send('which?', PORT, own);
+  const [, { address, port }] = (await once(socket, 'message')) as [Buffer, RemoteInfo];
+  assert.deepEqual([address, port], ['127.0.0.1', FIRST]);
+});

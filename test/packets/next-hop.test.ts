@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseCidr } from '../../base/core/index.ts';
-import { DropReason } from '../../bpf/index.ts';
+import { ConfigFlag, DropReason } from '../../bpf/index.ts';
 import { Claims } from '../../network/datapath/index.ts';
 import { PEER_DNS } from '../../policy/index.ts';
 import { CASTS } from '../support/cast.ts';
@@ -10,11 +10,20 @@ import { ipBytes } from '../support/packet.ts';
 import type { Packet } from '../support/packet.ts';
 import { caseOf, delivered, inOrder, leaving, packetFrom, runCases } from './case.ts';
 import type { Case, Step } from './case.ts';
+import { query } from './dns-message.ts';
+import { CURRENT } from './dns-sockets.ts';
 import { hopMac } from './next-hop.ts';
 import { isolation, PEER_NETWORK, PEER_WORLD, selecting } from './policy-entries.ts';
 import { TCP } from './published.ts';
 import { sharedRig } from './rig.ts';
 import type { Rig } from './rig.ts';
+
+const AGENT_MAC = '02:99:00:00:00:02';
+
+function blockDomains(rig: Rig): void {
+  rig.maps.proxy.set(0, { ifindex: rig.ifindex('bridge'), netns: CURRENT, mac: AGENT_MAC });
+  rig.setFlags(ConfigFlag.CONFIG_DNS_FILTER);
+}
 
 const after = (...steps: Step[]) => ({ given: inOrder(...steps) });
 
@@ -72,9 +81,23 @@ for (const cast of CASTS) {
         ),
         rig.generation + 1,
       );
+  const asking = routed.udp().payload(query('api.test'));
 
   runCases(
     [
+      caseOf(
+        'with blocked domains, a query through a neighbour goes to the agent',
+        [leaving(client), asking],
+        asking.ethernet({ destination: AGENT_MAC }),
+        after(blockDomains),
+      ),
+      dropped(
+        'with blocked domains, DNS rules still drop a query through a neighbour',
+        asking,
+        'DROP_NOT_ROUTABLE',
+        blockDomains,
+        egress(PEER_NETWORK, PEER_WORLD, PEER_DNS),
+      ),
       caseOf(
         'a segment of an open connection has the MAC of its destination',
         [leaving(client), data],

@@ -13,11 +13,14 @@ import type { Rig } from './rig.ts';
 /** WIREGUARD_ADMITTED in wireguard.h. */
 const ADMITTED = 0x7765_6972;
 const ETHERNET = 14;
+/** Has the first half of the prefix of other clusters' hosts. */
+const LIKE_MESH = 'fd77:6569::1';
 
 for (const cast of CASTS) {
   const { family, web, client, host, world, partner, bridge, headerSize, icmp } = cast;
   const is4 = family === 'IPv4';
   const { other, away, macs, join, fromAway, inTunnel } = clusterOf(cast, cast);
+  const mixed = clusterOf(cast, CASTS[is4 ? 1 : 0]);
   const after = (...steps: Step[]) => ({ given: inOrder(join(), ...steps) });
   const syn = packetTo(web, away).tcp();
   const datagram = syn.udp({ destinationPort: 9 }).payload(Buffer.alloc(56));
@@ -31,6 +34,26 @@ for (const cast of CASTS) {
     caseOf('takes a packet of the tunnel from the uplink', [arriving, wrapped], syn, {
       ...after(),
       counted: syn.bytes().length,
+    }),
+    caseOf(
+      'takes a packet of the other family from the tunnel',
+      [arriving, mixed.inTunnel(syn, IDENTITY.away)],
+      syn,
+      {
+        given: mixed.join(),
+        counted: syn.bytes().length,
+        since: ['6.3', 'removing headers of another family'],
+      },
+    ),
+    caseOf(
+      'a host whose address only begins like that of another cluster belongs to this one',
+      [fromVxlan(LIKE_MESH, IDENTITY.away), syn],
+      syn,
+      after((rig) => setAddress(rig, LIKE_MESH, { identity: IDENTITY.node, tunnel: other })),
+    ),
+    caseOf('the VXLAN device gives a frame for another MAC address to its receiver', [fromAway, syn], syn, {
+      ...after(),
+      check: (_, { isForReceiver }) => assert.ok(isForReceiver),
     }),
     left('with other flags', patched(VXLAN, 0x0c)),
     left('with another port', wrapped.udp({ destinationPort: 4789 })),

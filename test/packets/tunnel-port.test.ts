@@ -58,6 +58,11 @@ for (const { family, web, bridge, uplink, world } of CASTS) {
     options: Buffer.concat([Buffer.from([UDP, 4])], 24),
   });
   const extensions = [
+    passed(
+      'a packet that ends before its extension header',
+      behindBridge,
+      new Packet().ip({ source: bridge.neighbour, destination: other, protocol: ROUTING }),
+    ),
     dropped('a datagram behind six extension headers', behindBridge, behind(6, plain)),
     dropped('a datagram behind an authentication header', behindBridge, authenticated),
     dropped('a datagram whose port is behind too many extension headers', behindBridge, behind(7, otherPort)),
