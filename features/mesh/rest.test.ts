@@ -5,6 +5,7 @@ import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { TLSSocket } from 'node:tls';
 import { monotonicClock } from '../../base/core/index.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { Link } from '../../cluster/index.ts';
 import { Dialer } from './dialer.ts';
 import { Feed } from './feed.ts';
@@ -29,11 +30,15 @@ function linkPair(onMessage: () => void): [Link, Link] {
         },
       }),
   );
-  const links = sockets.map((socket) =>
-    Object.assign(socket, { setNoDelay: () => socket, setKeepAlive: () => socket }),
-  );
-  // These are streams in memory. Link uses only their stream methods and the two above.
-  return links.map((socket) => new Link(socket as unknown as TLSSocket)) as [Link, Link];
+  const linkOf = (stream: Duplex): Link => {
+    // Link uses only the stream methods of a socket, and these two.
+    const socket: TLSSocket = Object.assign(
+      stream,
+      sketchOf<TLSSocket>({ setNoDelay: () => socket, setKeepAlive: () => socket }),
+    );
+    return new Link(socket);
+  };
+  return [linkOf(sockets[0]!), linkOf(sockets[1]!)];
 }
 
 function openFeed(context: TestContext, beat: Beat, silent = new Set<string>()): Feed {
