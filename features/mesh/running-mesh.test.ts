@@ -9,7 +9,8 @@ import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { meshIdentity } from '../../base/identity/index.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
-import { Link, type MeshPeer } from '../../cluster/index.ts';
+import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
+import { Link, MESH_KEYS, type MeshPeer } from '../../cluster/index.ts';
 import type { SharedContainer } from '../multi-host/index.ts';
 import { Dialer } from './dialer.ts';
 import { type Caller, dial } from './link.ts';
@@ -34,6 +35,7 @@ class Host {
   readonly local = new Map<string, SharedContainer>();
   /** The names of containers that rules have. */
   readonly names = new Set<string>();
+  readonly nameMap = { onMeshQuery: { add: () => {} }, complete: () => {}, omitted: 0 };
   isFull = false;
 
   options(kernel: FakeKernel): MeshOptions {
@@ -58,7 +60,7 @@ class Host {
         onPublishing: this.onPublishing,
       },
       hosts: { peers: none, publish: async () => {} },
-      nameMap: { onMeshQuery: { add: () => {} }, complete: () => {} },
+      nameMap: this.nameMap,
       address: () => '192.0.2.7',
       supervisor: { start },
       log: silentLog,
@@ -99,7 +101,7 @@ async function startMesh(context: TestContext) {
   context.mock.method(Dialer.prototype, 'run', () => {});
   const cluster = sketchOf<MeshOptions['cluster']>({
     ...{ node: 'here', urls: [], journals: folder, nodes: { isKnown: true } },
-    store: { probe: async () => {}, roundTripMs: 0 },
+    store: { ...memoryStore(), probe: async () => {}, roundTripMs: 0 },
   });
   const restore = () => Mesh.restore({ ...host.options(kernel), cluster, store, folder });
   const agent = { mesh: await restore() };
@@ -113,7 +115,7 @@ async function startMesh(context: TestContext) {
   const server = listening.mock.calls[0]!.this as Server;
   const { port } = server.address() as AddressInfo;
   const call = (caller: Caller, secret: string) => dial({ address: '127.0.0.1', port }, caller, secret);
-  return { kernel, host, agent, restore, call, server };
+  return { kernel, host, agent, restore, call, server, shared: cluster.store };
 }
 
 /** Plays a host of `us` with one container, and waits until that is known. */
@@ -241,4 +243,23 @@ test('the tasks repeat only while another cluster is connected, and the port is 
   assert.deepEqual(await repeats(), [false, false, false]);
   await agent.mesh.close();
   assert.equal(server.listening, false);
+});
+
+test('equal indexes of two clusters are repaired in the shared store, which is not read otherwise', async (context) => {
+  const { host, shared } = await startMesh(context);
+  const list = context.mock.method(shared, 'list');
+  const follow = (): Promise<void> => (host.onSettings.emit(), host.runTasks());
+  await follow();
+  assert.equal(list.mock.callCount(), 0);
+  host.peers.set('asia', { ...US, name: 'asia', cidr: '10.223.0.0/16' });
+  for (const [name, peer] of host.peers) await shared.put(MESH_KEYS.peers + name, peer);
+  await follow();
+  const indexes = (await shared.list(MESH_KEYS.peers)).map(({ value }) => (value as MeshPeer).index);
+  assert.deepEqual(indexes, [126, US.index]);
+});
+
+test("a problem with the own cluster's names is a fault of each connection", async (context) => {
+  const { host, agent } = await startMesh(context);
+  host.nameMap.omitted = 2;
+  assert.match(JSON.stringify(agent.mesh.states()[0]?.faults), /no room for 2 names/);
 });

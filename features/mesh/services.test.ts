@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
+import { HostError, monotonicClock, UserError } from '../../base/core/index.ts';
 import { longTest } from '../../base/core/long.test-support.ts';
 import { ServiceCommands, servicesStatus } from '../../network/service/index.ts';
 import { container, run } from '../../network/service/service.test-support.ts';
@@ -212,4 +213,64 @@ test('the containers of a whole cluster that is lost follow in several turns, th
   assert.deepEqual([site.services.isBehind, site.host.balancer.backends(WEB)?.length], [true, 2]);
   await site.retry();
   assert.deepEqual([site.services.isBehind, site.host.balancer.backends(WEB)], [false, ['10.222.0.2:80']]);
+});
+
+/** Returns a site whose peer has the services `a` and `b`, which get no address while `world.failure` is set. */
+async function failingSite(context: TestContext, failure: Error | undefined) {
+  const [site, tried, world] = [await usedSite(), [] as string[], { now: 0, failure }];
+  context.mock.method(monotonicClock, 'now', () => world.now);
+  const { peers } = site.host.registry;
+  const settle = peers.settle.bind(peers);
+  context.mock.method(peers, 'settle', (service: Parameters<typeof settle>[0]) => {
+    tried.push(service.name);
+    return world.failure === undefined ? settle(service) : Promise.reject(world.failure);
+  });
+  await site.serve('10.222.0.2', 'a:80,b:80');
+  const triedAt = async (now: number): Promise<number> => {
+    world.now = now;
+    await site.retry();
+    return tried.splice(0).length;
+  };
+  return { site, world, triedAt };
+}
+
+test('after a failure of the store, no service is tried for ten seconds, and one with an address never', async (context) => {
+  for (const failure of [new UserError('POOL_FULL', 'full'), new HostError('SERVICE_INVALID', 'no answer')]) {
+    const { site, world, triedAt } = await failingSite(context, failure);
+    assert.deepEqual([await triedAt(0), await triedAt(9_999)], [1, 0]);
+    world.failure = undefined;
+    assert.deepEqual([await triedAt(10_000), site.problems(), await triedAt(20_000)], [2, '', 0]);
+  }
+});
+
+test('at the limit of services, all are tried, and again after half a second', async (context) => {
+  const { site, triedAt } = await failingSite(context, new UserError('SERVICE_INVALID', 'too many'));
+  assert.deepEqual([await triedAt(0), await triedAt(499), await triedAt(500)], [2, 0, 2]);
+  assert.match(site.problems(), /^us: service [ab] of cluster us has no address on this host: too many$/);
+});
+
+test('the problem of a service ends with the service, also during the pause after a failure', async (context) => {
+  const { site } = await failingSite(context, new Error('no answer'));
+  await site.remove('10.222.0.2');
+  assert.equal(site.problems(), '');
+});
+
+test('many services are reviewed less often than each second', async (context) => {
+  const site = await Site.start();
+  for (const at of [1, 2])
+    await site.serve(`10.222.0.${at}`, Array.from({ length: 32 }, (_, each) => `s${at}-${each}:80`).join());
+  const isDue = context.mock.method(site.host.registry.peers, 'isDue');
+  await site.retry();
+  assert.equal(isDue.mock.callCount(), 0);
+  await site.retry();
+  assert.equal(isDue.mock.callCount(), 64);
+});
+
+test('an event that changes neither the health of a host nor the mesh networks writes no service', async (context) => {
+  const site = await usedSite();
+  await site.serve('10.222.0.2', 'web:80');
+  const set = context.mock.method(site.host.registry.peers, 'set');
+  site.view.onHealth.emit();
+  site.onNetworks.emit();
+  assert.equal(set.mock.callCount(), 0);
 });
