@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { appendFileSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -31,4 +31,12 @@ test('a journal that cannot be written does not stop a change', () => {
   const journal = new RecordJournal(join(folder, 'file', 'journal'), () => []);
   journal.append([['a', 1]]);
   assert.deepEqual(journal.read(), []);
+});
+
+test('a journal without changes has no file, and its compaction does no work', () => {
+  const path = join(folder, 'idle');
+  const journal = new RecordJournal(path, () => assert.fail('it has read the records'));
+  journal.append([]);
+  journal.compact();
+  assert.equal(existsSync(path), false);
 });

@@ -11,7 +11,7 @@ const WEB = { name: 'web', temporarySeconds: 600 };
 async function cluster() {
   const store = memoryStore();
   await keepAuthority(store, { certificate: 'c', key: 'k' });
-  const create = (wanted = WEB): Promise<string> =>
+  const create = (wanted: Parameters<typeof createLastingToken>[3] = WEB): Promise<string> =>
     createLastingToken(store, membership, ['192.0.2.1'], wanted);
   return { store, create, use: (text: string) => requireToken(store, decodeToken(text).secret) };
 }
@@ -64,4 +64,17 @@ test('a token for temporary hosts admits no permanent one, and a host returns on
     /has a host web1 already/,
     'the next check',
   );
+});
+
+test('each name has a token of its own, which is listed and revoked without the others', async ({ mock }) => {
+  const { store, create, use } = await cluster();
+  await createToken(store, membership, []);
+  const [web, db] = [await create(), await create({ name: 'db' })];
+  assert.deepEqual(decodeToken(db).lasting, {});
+  await revokeLastingToken(store, 'web');
+  await assert.rejects(use(web), { code: 'JOIN_REFUSED' });
+  await use(db);
+  assert.deepEqual((await listLastingTokens(store)).map(({ name }) => name), ['db']);
+  const put = mock.method(store, 'put');
+  assert.deepEqual([await create({ name: 'db' }), put.mock.callCount()], [db, 0]);
 });

@@ -90,3 +90,25 @@ test('only the key of a valid certificate of the cluster makes a new address a v
   await assert.rejects(visit(proveMembership(own)), { code: 'JOIN_REFUSED' });
   expect(['192.0.2.7']);
 });
+
+test('an announcement removes those that have ended', async () => {
+  const store = memoryStore();
+  await store.put('trust/visitors/192.0.2.7', 1);
+  for (const address of ['192.0.2.8', '192.0.2.9']) await announceVisitors(store, [address]);
+  assert.deepEqual((await store.list('')).map(({ key }) => key), ['trust/visitors/192.0.2.8', 'trust/visitors/192.0.2.9']);
+});
+
+test('a resync replaces the hosts and adds the announcements, and only a change is reported', () => {
+  const watches = new Map<string, (event: WatchEvent) => void>();
+  const watch: Store['watch'] = (prefix, onEvent) => (watches.set(prefix, onEvent), { close: () => watches.delete(prefix) });
+  const visitors = new Visitors({ ...memoryStore(), watch }, 'hosts/');
+  const resync = (prefix: string, name: string, value: unknown): unknown[] => {
+    watches.get(prefix)!({ type: 'resync', entries: [{ key: prefix + name, value, revision: 1 }], revision: 1 });
+    return [visitors.current, visitors.onChange.count];
+  };
+  assert.deepEqual(resync('trust/visitors/', '192.0.2.7', Infinity), [['192.0.2.7'], 1]);
+  assert.deepEqual(resync('hosts/', 'old', { address: '192.0.2.3' }), ['all', 2]);
+  for (let round = 0; round < 2; round++) assert.deepEqual(resync('hosts/', 'a', HOST), [['192.0.2.7'], 3]);
+  visitors.close();
+  assert.equal(watches.size, 0);
+});

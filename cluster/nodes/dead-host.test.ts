@@ -38,3 +38,7 @@ test('an open connection ends when its host goes down, but not for a few missed 
 test('a frozen agent gets a short time for the handshake, and the whole timeout after it', () => {
   assert.deepEqual([endsAfter('accepted', ['frozen']), endsAfter('secured', ['frozen'])], [400, undefined]);
 });
+
+test('a host that goes down while a connection is being opened still gets its short time', () => {
+  assert.equal(endsAfter('connecting', [undefined, 'down']), 400);
+});

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect } from 'node:net';
 import { test } from 'node:test';
 import tls from 'node:tls';
+import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 import { type Peer, PeerChannel } from './peer-channel.ts';
 
 test('only hosts with a published key can send and receive messages, also beside idle connections', async (context) => {
@@ -43,4 +44,9 @@ test('a message creates no TLS context', async (context) => {
   const created = context.mock.method(tls, 'createSecureContext');
   const answer = await channel.request('a', (server.address() as AddressInfo).port, 'question');
   assert.deepEqual([answer, created.mock.callCount()], ['answer', 0]);
+});
+
+test('a host keeps its key over a restart', async () => {
+  const options = { local: memoryStore(), node: 'a', peers: () => new Map<string, Peer>() };
+  assert.equal((await PeerChannel.open(options)).publicKey, (await PeerChannel.open(options)).publicKey);
 });

@@ -5,7 +5,7 @@ import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
 // past the index: only the cluster's own code creates an authority.
 import { createAuthority } from '../../../cluster/certificates/authority.ts';
-import { SILENT, TEMPORARY } from '../../../cluster/index.ts';
+import { readReservations, SILENT, TEMPORARY } from '../../../cluster/index.ts';
 import { mockEtcd } from './etcd.test-support.ts';
 import { confirmMembership, joinCluster } from './join.ts';
 import type { Sources } from './sources.ts';
@@ -68,6 +68,7 @@ test('a repeated join succeeds, also without etcd, unless it asks for another st
   for (const other of [{ address: '192.0.2.3' }, { temporarySeconds: 60 }])
     await assert.rejects(confirmMembership(member(true, false), { ...request, ...other }, TOKEN), {
       code: 'CLUSTER_EXISTS',
+      message: /at 192.0.2.2 and permanent$/,
     });
 });
 
@@ -129,4 +130,24 @@ test('only a temporary host with a lasting token keeps that token for its return
   assert.equal(await mayReturn(), false);
   await join({}, {});
   assert.equal(await mayReturn(), false);
+});
+
+test('a host that joins a recovered cluster gets the addresses that were reserved for its name', async (context) => {
+  const [{ shared, join }, copies] = [newcomer(context), memoryStore()];
+  await copies.put('cluster/containers/b/10.210.1.2', {});
+  const [[key, reserved] = ['']] = await readReservations(copies, ['10.210.0.0/16']);
+  await shared.put(key, reserved);
+  await join();
+  assert.notDeepEqual((await shared.get(key))?.value, reserved);
+});
+
+test("an error of the data that is no guard's refusal is reported as an unreachable cluster", async (context) => {
+  const { world, join } = newcomer(context);
+  for (world.refusal of [new UserError('BAD_CIDR', 'no range'), new HostError('HOST_LOCKOUT', 'no answer')])
+    await assert.rejects(join(), { code: 'CLUSTER_UNREACHABLE' });
+});
+
+test('a temporary host says so when it refuses a join with another time', async () => {
+  const sources = sketchOf<Sources>({ managed: { membership: { ...membership, temporarySeconds: 60 } } });
+  await assert.rejects(confirmMembership(sources, { token: '', temporarySeconds: 90 }, TOKEN), /temporary for 60 s$/);
 });

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
+import { syncBuiltinESMExports } from 'node:module';
 import { test, type TestContext } from 'node:test';
-import { KeyedLock, monotonicClock, silentLog } from '../../../base/core/index.ts';
+import { setImmediate } from 'node:timers/promises';
+import { KeyedLock, monotonicClock, silentLog, UserError } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
+import { until } from '../../../base/core/wait.test-support.ts';
 // past the index: the commands open etcd themselves, so the test replaces the methods of its client.
 import { EtcdMembership } from '../../../base/kvstore/etcd/membership.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
@@ -78,6 +81,7 @@ test('a member of etcd removes itself before it leaves, unless it is the last ho
     'remove',
     async (id: string) => void steps.push(`remove ${id}`),
   );
+  const close = context.mock.method(EtcdMembership.prototype, 'close');
   Object.assign(sources.managed, { membership: { cluster: 'weir', etcd: {} }, peerUrl: () => 'own' });
   Object.assign(sources.cluster!, {
     access: { cluster: 'weir', urls: ['http://etcd.invalid:2379'] },
@@ -91,6 +95,42 @@ test('a member of etcd removes itself before it leaves, unless it is the last ho
   };
   world.isLearner = false;
   assert.equal(await afterGuard(), 'remove 1');
+  own.peerUrl = 'of a successor';
+  assert.equal(await afterGuard(), 'containers');
+  assert.equal(close.mock.callCount(), 3);
+  own.peerUrl = 'own';
   world.hasOtherHosts = false;
   assert.equal(await afterGuard(), 'containers');
+});
+
+test('the agent restarts after it has left', async (context) => {
+  const { commands, sources, steps } = member(context);
+  Object.assign(sources, { restart: () => steps.push('restart') });
+  await commands.leave({ force: false });
+  await until('the agent restarts', () => steps.at(-1) === 'restart');
+});
+
+test('a forced leave ignores a refusal of the cluster', async (context) => {
+  const { commands, sources, steps } = member(context);
+  sources.hosts!.withdraw = () => Promise.reject(new UserError('CLUSTER_NEEDS_HOST', 'it has the data'));
+  await commands.leave({ force: true });
+  assert.equal(steps.at(-1), 'leave');
+});
+
+test('only a forced leave gives up on a cluster that does not answer', async (context) => {
+  const [forced, patient] = [member(context), member(context)];
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  syncBuiltinESMExports();
+  context.after(() => {
+    context.mock.timers.reset();
+    syncBuiltinESMExports();
+  });
+  for (const { commands, sources } of [forced, patient]) {
+    sources.cluster!.nodes.requireUnique = () => new Promise(() => {});
+    void commands.leave({ force: sources === forced.sources });
+  }
+  await setImmediate();
+  context.mock.timers.tick(60_000);
+  await setImmediate();
+  assert.deepEqual([forced.steps, patient.steps], [['leave'], ['guard']]);
 });

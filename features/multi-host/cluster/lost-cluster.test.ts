@@ -133,3 +133,10 @@ test('only an unreachable etcd that weir manages gets the hint on a recovery', (
   assert.equal(withRecoveryHint(own!, lost), lost);
   assert.equal(withRecoveryHint(managed!, other), other);
 });
+
+test('a missing host that has moved stays reported while it is not its turn to be asked', async (context) => {
+  const { sources } = hostAmong(context, ['a', 'b', 'c', 'moved']);
+  context.mock.method(Math, 'random', () => 0);
+  sources.hosts!.health.inOtherCluster.add('evicted').add('moved');
+  await assert.rejects(requireCurrent(sources), { message: /^moved / });
+});

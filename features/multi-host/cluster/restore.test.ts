@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { type api, KeyedLock, silentLog } from '../../../base/core/index.ts';
+import { type api, KeyedLock, monotonicClock, silentLog } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 // past the index: the commands open etcd themselves, so the test replaces the methods of its client.
 import { EtcdMembership } from '../../../base/kvstore/etcd/membership.ts';
@@ -54,7 +54,7 @@ function newHost(context: TestContext, change: object = {}) {
     ...change,
   });
   const stepsSoFar = (): string[] => (context.mock.timers.tick(1_000), steps);
-  return { commands: new ClusterCommands(sources), world, shared, stepsSoFar };
+  return { commands: new ClusterCommands(sources), sources, world, shared, stepsSoFar };
 }
 
 test("a restore creates the backup's cluster, with its entries before this host's own, and restarts the agent", async (context) => {
@@ -105,10 +105,12 @@ test('a backup has the configuration, but no secrets and no pending rollback', a
       .map((key) => ({ key: keyPrefix(access) + key, value: 1 }))
       .filter(({ key }) => key.startsWith(prefix)),
   );
+  const close = context.mock.method(EtcdMembership.prototype, 'close');
   const { cluster, entries } = await newHost(context, {
     cluster: { name: 'shop', access },
   }).commands.backUp();
   assert.deepEqual([cluster, entries.map(({ key }) => key)], ['shop', kept]);
+  assert.equal(close.mock.callCount(), 1);
 });
 
 test('a host without a managed cluster cannot recover one', async (context) => {
@@ -152,4 +154,28 @@ test('a host in a cluster confirms a join with its token, refuses another, and l
   assert.equal((await joinWith({ belongsTo: () => true })).isUnchanged, true);
   await assert.rejects(joinWith({ belongsTo: () => false }), { code: 'CLUSTER_EXISTS' });
   await assert.rejects(joinWith({ belongsTo: () => true, isLeaving: true }), { code: 'JOIN_PENDING' });
+});
+
+test("a recovery changes nothing while etcd works, and otherwise starts with the surviving member's entries", async (context) => {
+  const [access, etcd] = [{ cluster: 'shop', urls: ['http://etcd.invalid:2379'] }, { works: true }];
+  const { commands, sources, shared, stepsSoFar } = newHost(context, {
+    cluster: { name: 'shop', access, store: { probe: async () => assert.ok(etcd.works) } },
+    hosts: { peers: new Map() },
+    networks: { list: () => [] },
+  });
+  Object.assign(sources.managed, { membership: { cluster: 'shop' }, replace: (create: () => unknown) => create() });
+  let now = 0;
+  context.mock.method(monotonicClock, 'now', () => (now += 60_000));
+  context.mock.method(EtcdMembership.prototype, 'copy', async (prefix: string) =>
+    prefix.endsWith('networks/') ? [{ key: `${prefix}app`, value: 'survived' }] : [],
+  );
+  await assert.rejects(commands.recover({}), { code: 'CLUSTER_WORKS' });
+  assert.deepEqual(stepsSoFar(), []);
+  etcd.works = false;
+  assert.equal(decodeToken((await commands.recover({})).token).cluster, 'shop');
+  assert.deepEqual([(await shared.get('networks/app'))?.value, stepsSoFar().at(-1)], ['survived', 'restart']);
+});
+
+test("an init does not take a cluster on the user's own etcd for one that it has created", async (context) => {
+  await assert.rejects(newHost(context, { cluster: { name: 'weir' } }).commands.init({}), { code: 'CLUSTER_EXISTS' });
 });

@@ -10,7 +10,7 @@ import { Turnover } from './turnover.ts';
 function cluster(t: TestContext) {
   const world = {
     ...{ ms: 0, isConnected: true, hasEntry: true, state: 'reachable' as Reachability | undefined },
-    ...{ evicted: [] as string[], onTurn: async () => true },
+    ...{ evicted: [] as string[], onTurn: async () => true, onEvict: async () => {}, releases: 0 },
   };
   t.mock.method(monotonicClock, 'now', () => world.ms);
   const [store, hosts] = [memoryStore(), new Map(Object.entries({ me: '192.0.2.1', old: '192.0.2.2' }))];
@@ -21,8 +21,8 @@ function cluster(t: TestContext) {
   });
   const turnover = new Turnover({
     ...{ store, node: 'me', silence, hosts: () => hosts, log: silentLog },
-    turn: { take: () => world.onTurn(), release: async () => {} },
-    evict: async (name) => void (hosts.delete(name), world.evicted.push(name)),
+    turn: { take: () => world.onTurn(), release: async () => void world.releases++ },
+    evict: (name) => (hosts.delete(name), world.evicted.push(name), world.onEvict()),
   });
   const pass = (seconds: number, change: Partial<typeof world> = {}): void => {
     silence.review(Object.assign(world, change) && hosts.keys());
@@ -37,7 +37,7 @@ function cluster(t: TestContext) {
       return (error as { code: string }).code;
     }
   };
-  return { world, store, turnover, pass, apply };
+  return { world, store, hosts, turnover, pass, apply };
 }
 
 const DEAD = { state: 'unreachable', hasEntry: false } as const;
@@ -93,4 +93,60 @@ test('a host is not evicted out of turn, or after a successor has got its name',
   world.onTurn = async () => (await store.put('claims/identities 1', { id: 'second', name: 'old' })) > 0;
   await apply('old', '192.0.2.3');
   assert.deepEqual(world.evicted, []);
+});
+
+test('a refusal says whether the name or the address is taken, and whether that host runs', (t) => {
+  const { turnover, pass } = cluster(t);
+  const refuses = (name: string, address: string, message: RegExp): void =>
+    assert.throws(() => turnover.requireRoom({ name, address }, false), { code: 'JOIN_REFUSED', message });
+  refuses('old', '192.0.2.3', /has a host old already; start the agent with --node-name$/);
+  refuses('new', '192.0.2.2', /has the host old at 192.0.2.2 already; give this one another address$/);
+  pass(1, DEAD);
+  refuses('old', '192.0.2.3', /has a host old that does not run/);
+});
+
+test('a successor waits until the eviction has ended, which runs once and lets no replaced host return', async (t) => {
+  const { world, store, hosts, pass, apply } = cluster(t);
+  const [turn, ended] = [Promise.withResolvers<boolean>(), Promise.withResolvers<void>()];
+  pass(60, { ...DEAD, onTurn: () => turn.promise });
+  await apply('old', '192.0.2.3');
+  await apply('old', '192.0.2.3');
+  const put = t.mock.method(store, 'put');
+  world.onEvict = () => ended.promise;
+  turn.resolve(true);
+  await setImmediate();
+  assert.deepEqual([hosts.has('old'), await apply('old', '192.0.2.3')], [false, 'JOIN_PENDING']);
+  ended.resolve();
+  await setImmediate();
+  assert.deepEqual([await apply('old', '192.0.2.3'), world.releases, put.mock.callCount()], ['admitted', 1, 0]);
+});
+
+test('a host is not evicted if it returns, or another host evicts it, while this one waits for its turn', async (t) => {
+  const { world, hosts, pass, apply } = cluster(t);
+  for (const meanwhile of [() => (world.hasEntry = true), () => hosts.delete('old')]) {
+    pass(60, { ...DEAD, onTurn: async () => (meanwhile(), true) });
+    await apply('old', '192.0.2.3');
+  }
+  assert.deepEqual([world.evicted, world.releases], [[], 2]);
+});
+
+test('the store is not read while no host is silent, and no turn is taken before a host is due', async (t) => {
+  const { world, store, turnover, pass } = cluster(t);
+  await store.put('temporary/old', { seconds: 60 });
+  const list = t.mock.method(store, 'list');
+  await turnover.removeTemporary();
+  assert.equal(list.mock.callCount(), 0);
+  pass(59, DEAD);
+  await turnover.removeTemporary();
+  assert.equal(world.releases, 0);
+});
+
+test("a host's silence begins with its last sign of life: its entry, unless probes have missed it before", async (t) => {
+  for (const [state, evicted] of [['unreachable', ['old']], [undefined, []]] as const) {
+    const { world, pass, apply } = cluster(t);
+    pass(60, { state });
+    pass(1, { hasEntry: false });
+    await apply('old', '192.0.2.3');
+    assert.deepEqual(world.evicted, evicted);
+  }
 });
