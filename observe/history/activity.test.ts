@@ -120,3 +120,60 @@ test('an edge was not first seen after it was last seen', async () => {
   const { edges } = merge([await answer('shop/web', [row({}, { lastSeen })])], 'shop/web', HOUR);
   assert.equal(edges[0]?.firstSeen, new Date(lastSeen).toISOString());
 });
+
+test('audited requests are no denials', async () => {
+  const host = await answer('shop/web', [row({ verdict: 'audited' }, { requests: 2 })]);
+  assert.deepEqual([host.series[0]?.[1][0]?.[2], merge([host], 'shop/web', HOUR).sums], [[0, 0, 0, 0], [0, 0, 0, 0]]);
+});
+
+test('all edges to the outside share one series', async () => {
+  const rows = ['a.example', 'b.example'].map((name) => row({ server: outside(name) }, { sent: 1 }));
+  assert.equal((await answer('shop/web', rows)).series.length, 1);
+});
+
+test("a host reports no other end's rows, although their keys contain the name", async () => {
+  const clients = ['container\nweb', 'container\nweb2', 'container\neager_turing', 'service\neager_turing'];
+  const rows = clients.map((client) => row({ client, server: 'container\ndb' }, {}));
+  assert.deepEqual((await answer('web', rows)).rows, [rows[0]]);
+  assert.deepEqual((await answer('(unnamed)', rows)).rows, [rows[2]]);
+});
+
+test('a container with a generated name that still runs is not among the unnamed ones', async () => {
+  const host = await answer('(unnamed)', [row({ client: 'container\neager_turing' }, {})]);
+  const options = { name: '(unnamed)', seconds: 60, running: new Set(['eager_turing']), now: NOW };
+  atOnce(mergeActivity)([host], options, () => assert.fail('it has an edge'));
+});
+
+test('a period that reaches into the time counts only for the edges that were used in the time', async () => {
+  const collector = new ActivityCollector('shop/web', { start: NOW - HOUR, end: NOW }, 1_000);
+  const before = { lastSeen: NOW - 2 * HOUR, sent: 10 };
+  await collector.add({ start: NOW - MINUTE, end: NOW }, [row({}, { sent: 1 })]);
+  await collector.add({ start: NOW - DAY, end: NOW - MINUTE }, [row({}, before), row({ port: '81' }, before)]);
+  assert.deepEqual(collector.result().rows, [row({}, { sent: 11 })]);
+});
+
+test('an edge was first seen in its oldest period, also if a full table has joined it with others', async () => {
+  const collector = new ActivityCollector('shop/web', { start: NOW - HOUR, end: NOW }, 10);
+  const rows = [row({}, {}), row({ port: '81' }, {})];
+  for (const minutes of [1, 3, 2]) await collector.add({ start: NOW - minutes * MINUTE, end: NOW }, rows);
+  const { rows: counted, firstSeen } = collector.result();
+  assert.deepEqual(counted.map(([key]) => new Map(firstSeen).get(key)), [NOW - 3 * MINUTE, NOW - 3 * MINUTE]);
+});
+
+test('an activity has the request patterns of its own edges only', async (t) => {
+  const host = await new Host(t).start();
+  host.request();
+  const counts = ['client', 'db'].map(async (name) => (await host.history.activity(name, 60)).patterns.length);
+  assert.deepEqual(await Promise.all(counts), [1, 0]);
+});
+
+test('the counts of denials leave out audited edges, and those that were last denied before the time', async (t) => {
+  const host = await new Host(t).start();
+  host.drop({ destinationPort: 81 });
+  host.now += 2 * MINUTE;
+  host.count({ isAudited: true, opened: 1 });
+  for (let count = 0; count < 2; count++) host.drop();
+  host.history.collect();
+  assert.deepEqual((await host.history.deniedCounts(60)).map(({ count }) => count), [2]);
+  assert.equal((await host.history.denials({ start: 0, end: host.now }, 10, () => true)).length, 2);
+});

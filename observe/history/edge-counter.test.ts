@@ -207,3 +207,23 @@ test('a connection that begins after the counters were read belongs to the next 
     ),
   );
 });
+
+test('the row of a kind of flow is looked up once, unless a denial has a path', (t) => {
+  const lookupsOf = (change: Change, path?: string): number => {
+    const { counter, table } = setUp();
+    const [kind, rowOf] = [{ ...DROP, ...change }, t.mock.method(table, 'rowOf')];
+    for (let round = 0; round < 2; round++) counter.addFlow(kind, occurrenceAt(0, 4242, path));
+    return rowOf.mock.callCount();
+  };
+  assert.deepEqual([lookupsOf({}), lookupsOf(http(), '/'), lookupsOf(http({}, 'denied'), '/')], [1, 1, 2]);
+});
+
+test('the newest flow of a row is assembled once', () => {
+  const { counter, table } = setUp();
+  counter.addFlow(DROP, occurrenceAt(0, 4242));
+  counter.settle();
+  const row = table.rows()[0]!;
+  row[2] = 'as it was';
+  counter.settle();
+  assert.equal(row[2], 'as it was');
+});

@@ -3,7 +3,7 @@ import test from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { PROJECT_LABEL, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
 import type { SeenConnection } from '../seen-connection.ts';
-import { endOfNamed, endOfPeer, parseEnd } from './edge-key.ts';
+import { clientInKey, endOfNamed, endOfPeer, endText, parseEnd } from './edge-key.ts';
 import { named } from './history.test-support.ts';
 import { requestPatterns } from './history.ts';
 
@@ -67,4 +67,17 @@ test('kept requests belong to the edge from their client to their server, once b
   ];
   for (const [change, ends] of cases)
     assert.deepEqual(edgesOf(change), ends === undefined ? [] : [`${ends} TCP 80: GET /a`]);
+});
+
+test('an empty project stays, and a key with only a client has that client', () => {
+  const end = container('a', { project: '' });
+  assert.deepEqual([parseEnd(endText(end)), clientInKey(endText(end))], [end, endText(end)]);
+});
+
+test('the labels that the flows of a container share are searched once', () => {
+  let reads = 0;
+  const labels = new Proxy([`${COMPOSE}=web`], { get: (all, key) => (reads++, Reflect.get(all, key)) });
+  const peer = { ip: '10.0.0.1', identity: 300, labels };
+  const [first, before] = [endOfPeer(peer), reads];
+  assert.deepEqual([endOfPeer(peer), reads], [first, before]);
 });

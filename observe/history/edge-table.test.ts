@@ -76,3 +76,9 @@ test('merged rows add up in any order, and keep the newest flow', () => {
     ],
   );
 });
+
+test("the clients of this cluster have no common limit, also beside another cluster's", () => {
+  const table = new EdgeTable(20);
+  admit(table, 1, () => ({ client: endIn(end('far'), 'east') }));
+  assert.equal(admit(table, 10, (at) => ({ client: end(at) })).at(-1), '9 b 80 why');
+});

@@ -43,7 +43,7 @@ async function open(t: TestContext, host = newHost(t)) {
   const { state, datapath, traffic } = fakeDatapath();
   const tasks = new Map<string, TaskOptions>();
   const answerers = new Map<string, (body: unknown) => unknown>();
-  const [onFlow, onBatch] = [new Listeners<[FlowKind, Occurrence]>(), new Listeners()];
+  const [onFlow, onBatch, onVerdictsNeeded] = [new Listeners<[FlowKind, Occurrence]>(), new Listeners(), new Listeners()];
   const nodes = [
     { name: 'three', address: '192.0.2.3' },
     { name: 'two', address: '192.0.2.2' },
@@ -60,7 +60,7 @@ async function open(t: TestContext, host = newHost(t)) {
         listOpen: async () => [{ ...OPEN, lastSeen: 1e13 }],
       },
     },
-    monitor: { names: sampleNames, onBatch, onVerdictsNeeded: new Listeners() },
+    monitor: { names: sampleNames, onBatch, onVerdictsNeeded },
     cluster: { nodes: { list: () => nodes } },
     flowLog: { onFlow },
     questions: {
@@ -87,7 +87,7 @@ async function open(t: TestContext, host = newHost(t)) {
   };
   const ask = () => call('getHistory') as Promise<api.History>;
   const connect = (): number => state.counts.push({ ...sampleEvent(), ...COUNTS });
-  return { subsystem, state, tasks, onFlow, onBatch, connections, run, call, ask, connect };
+  return { subsystem, state, tasks, onFlow, onBatch, onVerdictsNeeded, connections, run, call, ask, connect };
 }
 
 test('the answer joins the hosts that answer, and names the others', async (t) => {
@@ -163,4 +163,32 @@ test('the names of running containers are those of this host and of all others, 
   [state.local, state.remote] = [['c'], [['b']]];
   datapath.overlay.onChange.emit();
   assert.deepEqual(found(), ['b', 'c']);
+});
+
+test('the flows of new connections are requested only for counts that have such connections', async (t) => {
+  const { subsystem, state, onVerdictsNeeded, run, connect } = await open(t);
+  await subsystem.serve?.();
+  const requestsAfterCount = async (): Promise<number> => {
+    state.counts.push({ ...sampleEvent(), ...COUNTS, opened: 0 });
+    await run('count traffic');
+    return onVerdictsNeeded.count;
+  };
+  assert.equal(await requestsAfterCount(), 0);
+  connect();
+  assert.equal(await requestsAfterCount(), 1);
+});
+
+test('every third count begins a new table', async (t) => {
+  const { subsystem, run } = await open(t);
+  await subsystem.serve?.();
+  const turn = t.mock.method(subsystem.history, 'turn');
+  for (let round = 0; round < 6; round++) await run('count traffic');
+  assert.equal(turn.mock.callCount(), 2);
+});
+
+test("the names of other hosts' containers are read once while they do not change", (t) => {
+  const { datapath } = fakeDatapath();
+  const [running, list] = [followContainerNames({ datapath } as never), t.mock.method(datapath.overlay, 'list')];
+  for (const name of ['b', 'c']) running().has(name);
+  assert.equal(list.mock.callCount(), 1);
 });
