@@ -5,6 +5,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { test, type TestContext } from 'node:test';
 import { monotonicClock } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { Device, type DevicePeer } from './device.ts';
 
 const PEER: DevicePeer = {
@@ -117,4 +118,15 @@ test('of very many silent peers, 32 are renewed at a time, those first that have
   for (const each of wireguard.peers.values()) each.handshakeAt = 1;
   assert.deepEqual([(await setAt(30, peers)).match(/-/g)?.length, device.dueAt], [32, 90_000]);
   assert.equal((await setAt(90, peers)).match(/-/g)?.length, 8);
+});
+
+test('a device is removed once, however often that is requested', async (context) => {
+  const deleted: number[] = [];
+  const netlink = { link: () => ({ index: 7 }), deleteLink: (index: number) => deleted.push(index), close: () => {} };
+  context.mock.method(Netlink, 'open', () => netlink);
+  const map = { get: () => undefined, replace: () => {} };
+  const object = { maps: { config: map, node: map, wireguard: map }, forget: () => {} };
+  const device = new Device(sketchOf<Netlink>({}), sketchOf<ConstructorParameters<typeof Device>[1]>(object), { file: '', publicKey: '' });
+  for (let round = 0; round < 2; round++) await device.remove();
+  assert.deepEqual(deleted, [7]);
 });

@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Listeners, silentLog, type TaskOptions } from '../../base/core/index.ts';
 import { until } from '../../base/core/wait.test-support.ts';
+import { Netlink } from '../../base/kernel/index.ts';
 import { meshMetrics, meshStatus, meshSubsystem } from './feature.ts';
 import { Mesh } from './mesh.ts';
 import type { PeerState } from './peer-view.ts';
@@ -80,4 +84,19 @@ test('the metrics have a latency only for a host that answers, and equal faults 
   assert.deepEqual([text.match(/"host":"a"/g)?.length, text.match(/"host":"b"/g)?.length], [2, 1]);
   assert.equal(text.match(/"protocol"/g)?.length, 1);
   assert.deepEqual(meshMetrics([]), []);
+});
+
+test('a host that has left its cluster loses the device and the key of the mesh, and another host is left alone', async (context) => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'weir-mesh-'));
+  context.after(() => rmSync(stateDir, { recursive: true }));
+  const deleted: number[] = [];
+  const netlink = { link: () => ({ index: 7 }), deleteLink: (index: number) => deleted.push(index), close: () => {} };
+  context.mock.method(Netlink, 'open', () => netlink);
+  const map = { get: () => undefined, replace: () => {} };
+  const object = { maps: { config: map, node: map, wireguard: map }, forget: () => {} };
+  const { restore } = await meshSubsystem.open({ config: { stateDir }, datapath: { object } } as never);
+  await restore?.();
+  mkdirSync(join(stateDir, 'mesh'));
+  await restore?.();
+  assert.deepEqual([deleted, existsSync(join(stateDir, 'mesh'))], [[7], false]);
 });

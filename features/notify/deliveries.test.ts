@@ -13,6 +13,8 @@ function openHost(context: TestContext, content: string | Buffer) {
   const queue = new Queue(`${folder}/queue`);
   const logged: unknown[] = [];
   const log: Log = { ...silentLog, warn: (...line) => void logged.push(line) };
+  /** For each request to save the queue, whether that was empty. */
+  const changes: boolean[] = [];
   let now = 0;
   const deliveries = new Deliveries({
     file,
@@ -20,7 +22,7 @@ function openHost(context: TestContext, content: string | Buffer) {
     queue,
     clock: { now: () => now },
     log,
-    onChange: () => {},
+    onChange: () => void changes.push(queue.isEmpty),
   });
   const add = (text: string, kind: Notification['kind'] = 'denied'): void =>
     queue.add({ kind, id: 'a1', text: singleLine(text), time: '2026-05-04T03:02:01.000Z' });
@@ -29,7 +31,7 @@ function openHost(context: TestContext, content: string | Buffer) {
     deliveries.startDue();
     return deliveries.settled();
   };
-  return { file, queue, deliveries, logged, add, pass };
+  return { file, queue, deliveries, logged, changes, add, pass };
 }
 
 test('an entry gives one message with its ID, and with the credentials of the URL', async (context) => {
@@ -155,4 +157,14 @@ test('a wrong or public file of webhooks is a warning that does not quote it', (
   const { file, deliveries } = openHost(context, line);
   chmodSync(file, 0o644);
   assert.match(deliveries.status().message, /chmod 600/);
+});
+
+test('the queue is saved after a delivery and when it gets shorter, and not while it waits', async (context) => {
+  const receiver = await startReceiver(context);
+  const { add, pass, changes } = openHost(context, `json ${receiver.url}`);
+  add('first');
+  for (const seconds of [0, 1, 1]) await pass(seconds);
+  add('second');
+  await pass(1);
+  assert.deepEqual(changes, [false, true]);
 });

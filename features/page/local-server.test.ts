@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type IncomingMessage, request, type RequestOptions, type ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { type Answers, type FakeAgent, withCommands } from '../../base/command/fake-agent.test-support.ts';
+import { type Answers, type FakeAgent, refuse, withCommands } from '../../base/command/fake-agent.test-support.ts';
 import { Client } from '../../base/command/index.ts';
 import { addUi } from './cli.ts';
 import { type PageServer, servePage } from './local-server.ts';
@@ -108,4 +108,20 @@ test('weir ui refuses a bad or busy port, and ends when it is interrupted', asyn
   assert.match((await runWeir(['-H', `${agent.socket}.absent`, 'ui'])).err, /not running/);
   const { code, out } = await agent.weir('ui', { interrupted: AbortSignal.abort() });
   assert.deepEqual([code, out.startsWith('http://127.0.0.1:')], [0, true]);
+});
+
+test("the agent's error is passed on, and ends a stream of flows that has begun", async (context) => {
+  const failure = refuse(500, { code: 'INTERNAL', message: 'it has failed' });
+  const { url } = await serve(context, { 'GET /v1/status': failure, 'POST /v1/flows': failure });
+  const [status, flows] = [await ask(`${url}v1/status`), await ask(`${url}v1/flows`)];
+  assert.match(`${status.statusCode} ${await text(status)}`, /^502 it has failed/);
+  assert.deepEqual([flows.statusCode, await text(flows)], [200, '']);
+});
+
+test('the list manual is empty until it exists', async (context) => {
+  const lists = [{ name: 'downloaded' }];
+  const { url } = await serve(context, { 'GET /v1/block/lists': lists, 'GET /v1/block/lists/manual': ['entry'] });
+  assert.equal(await text(await ask(`${url}v1/block/manual`)), '[]');
+  lists.push({ name: 'manual' });
+  assert.equal(await text(await ask(`${url}v1/block/manual`)), '["entry"]');
 });
