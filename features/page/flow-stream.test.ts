@@ -1,11 +1,28 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
-import { createServer, get, type IncomingMessage } from 'node:http';
+import { createServer, get, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { withCommands } from '../../base/command/fake-agent.test-support.ts';
 import { Client } from '../../base/command/index.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { streamFlows } from './flow-stream.ts';
+
+// This test is the first, because its mock could not clear the real timer of a stream that is still closing.
+test('a stream sends its head before any flow, but only if the agent answers, and nothing after its end', async ({ mock }) => {
+  mock.timers.enable({ apis: ['setInterval'] });
+  const steps: string[] = [];
+  const note = (step: string) => (): never => steps.push(step) as never;
+  const response = sketchOf<ServerResponse>({
+    ...{ once: () => ({}), writeHead: note('head'), flushHeaders: note('flush') },
+    ...{ write: note('write'), end: note('end') },
+  });
+  const away = sketchOf<Client>({ call: () => Promise.reject(new Error('weir is not running')) });
+  await assert.rejects(streamFlows(away, response), /not running/);
+  await streamFlows({ call: async () => {}, batches: () => [] } as never, response);
+  mock.timers.tick(60_000);
+  assert.deepEqual(steps, ['head', 'flush', 'end']);
+});
 
 test('a stream without flows gets empty lines, and asks nginx not to buffer it', async (context) => {
   await using agent = await withCommands().fakeAgent({ 'GET /v1/version': {}, 'POST /v1/flows': () => {} });

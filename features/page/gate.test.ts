@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
 import { type api, type Call, Listeners, type OperationId, silentLog } from '../../base/core/index.ts';
@@ -49,8 +50,23 @@ function openGate(bindsAddress = true) {
     const route = routes[operation] as (given: object) => Call;
     return route({ request, id: 'manual', query: {}, body: () => ({ on: true }), ...rest });
   };
-  return { routes, call, written };
+  return { routes, call, logins, written };
 }
+
+// This test is the first, because its mock could not clear the real timer of a stream that is still closing.
+test('a stream that has closed, also before its call, leaves no timer and is forgotten', async (context) => {
+  context.mock.timers.enable({ apis: ['setInterval'] });
+  const { call, logins } = openGate();
+  const [early, late] = [new PassThrough(), new PassThrough()];
+  await once(early.destroy(), 'close');
+  for (const response of [early, late]) await call('flows', 'admin', { response });
+  await once(late.destroy(), 'close');
+  const [list, destroy] = [context.mock.method(logins, 'list'), context.mock.method(late, 'destroy')];
+  context.mock.timers.tick(60_000);
+  assert.equal(list.mock.callCount(), 0);
+  await call('closePageSession', 'admin');
+  assert.equal(destroy.mock.callCount(), 0);
+});
 
 test("the page's server gets only the listed routes that the agent has, and none without a login", async () => {
   const { routes, call } = openGate();

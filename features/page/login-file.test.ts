@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -21,7 +21,8 @@ test('one wrong field makes the whole file of logins damaged, and a missing file
     writeFileSync(file, JSON.stringify(state));
     return readLoginFile(file);
   };
-  assert.equal(await readLoginFile(file), NO_LOGINS);
+  writeFileSync(`${file}.1-1.tmp`, 'left by a killed agent');
+  assert.deepEqual([await readLoginFile(file), readdirSync(folder)], [NO_LOGINS, []]);
   assert.deepEqual(await read(stateWith({}, {})), stateWith({}, {}));
   for (const hash of [{ N: '2' }, { salt: 0 }, { key: '' }])
     assert.equal(await read(stateWith(hash, {})), undefined);

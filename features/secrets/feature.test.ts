@@ -41,6 +41,7 @@ test('a change of a secret reaches policy, the label and the task that renews se
   });
   const member = sketchOf<Member>({ key: 'bot', labels: { 'weir.secrets': 'a' } });
   await assert.rejects(membership.join(member), { code: 'SECRET_NOT_FOUND' });
+  assert.throws(() => extensions.labelChecks[0]!(member.labels), { code: 'SECRET_NOT_FOUND' });
   await renewals.set('a', BOUND);
   assert.deepEqual(extensions.secretNames.value?.('a'), BOUND.names);
   await assert.rejects(membership.join({ ...member, labels: { 'weir.secrets': 'a=b' } }), {

@@ -11,9 +11,9 @@ import { createApp } from './app.ts';
 const SESSION = 'GET /v1/page/session';
 const COOKIE = { cookie: `weir-login=${'a'.repeat(43)}` };
 
-async function serve(context: TestContext, answers: Answers = {}) {
+async function serve(context: TestContext, answers: Answers = {}, url?: string) {
   const agent = await withCommands(() => {}).fakeAgent(answers);
-  const server = createApp(agent.socket, { url: undefined, proxies: [] }).listen(0, '127.0.0.1');
+  const server = createApp(agent.socket, { url, proxies: [] }).listen(0, '127.0.0.1');
   context.after(() => {
     server.close().closeAllConnections();
     return agent[Symbol.asyncDispose]();
@@ -67,4 +67,10 @@ test('a logout succeeds if the login has ended already', async (context) => {
 test('a path for reading is not served with POST', async (context) => {
   const { ask } = await serve(context, { [SESSION]: {}, 'GET /v1/status': {} });
   assert.match(await ask('/v1/status', { method: 'POST', headers: { ...COOKIE, 'weir-page': '1' } }), /^404 /);
+});
+
+test('the page gets a base only below a prefix', async (context) => {
+  const [plain, below] = [await serve(context), await serve(context, {}, 'https://weir.example/weir/')];
+  assert.doesNotMatch(await plain.ask('/'), /<base /);
+  assert.match(await below.ask('/weir/'), /<base href="\/weir\/"/);
 });
