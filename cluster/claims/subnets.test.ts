@@ -15,7 +15,10 @@ const among =
 const asItIs = async (subnet?: string): Promise<string | undefined> => subnet;
 
 function host(id: string, shared: Store = memoryStore()) {
-  const [claims, clock] = [new Claims({ local: memoryStore(), shared, id, name: id, log: silentLog }), { ms: 0 }];
+  const [claims, clock] = [
+    new Claims({ local: memoryStore(), shared, id, name: id, log: silentLog }),
+    { ms: 0 },
+  ];
   const subnets = new SubnetClaims(claims, shared, { now: () => clock.ms });
   return { subnets, shared, clock, claimed: () => claims.of('subnets') };
 }

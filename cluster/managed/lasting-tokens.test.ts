@@ -74,7 +74,10 @@ test('each name has a token of its own, which is listed and revoked without the 
   await revokeLastingToken(store, 'web');
   await assert.rejects(use(web), { code: 'JOIN_REFUSED' });
   await use(db);
-  assert.deepEqual((await listLastingTokens(store)).map(({ name }) => name), ['db']);
+  assert.deepEqual(
+    (await listLastingTokens(store)).map(({ name }) => name),
+    ['db'],
+  );
   const put = mock.method(store, 'put');
   assert.deepEqual([await create({ name: 'db' }), put.mock.callCount()], [db, 0]);
 });

@@ -7,8 +7,12 @@ import { storedPolicyRevision } from './recovery.ts';
 
 type Sources = Parameters<typeof storedPolicyRevision>[0];
 
-test("the policy's revision is read from this host's member of etcd, only while the agent is not connected", async ({ mock }) => {
-  const copy = mock.method(EtcdMembership.prototype, 'copy', async () => [{ key: '', value: { revision: 7 } }]);
+test("the policy's revision is read from this host's member of etcd, only while the agent is not connected", async ({
+  mock,
+}) => {
+  const copy = mock.method(EtcdMembership.prototype, 'copy', async () => [
+    { key: '', value: { revision: 7 } },
+  ]);
   const close = mock.method(EtcdMembership.prototype, 'close');
   const cluster = { access: { cluster: 'shop' }, store: { isConnected: false } };
   const managed = { membership: { etcd: {} }, clientUrl: () => 'http://etcd.invalid:2379' };

@@ -95,15 +95,25 @@ test('an announcement removes those that have ended', async () => {
   const store = memoryStore();
   await store.put('trust/visitors/192.0.2.7', 1);
   for (const address of ['192.0.2.8', '192.0.2.9']) await announceVisitors(store, [address]);
-  assert.deepEqual((await store.list('')).map(({ key }) => key), ['trust/visitors/192.0.2.8', 'trust/visitors/192.0.2.9']);
+  assert.deepEqual(
+    (await store.list('')).map(({ key }) => key),
+    ['trust/visitors/192.0.2.8', 'trust/visitors/192.0.2.9'],
+  );
 });
 
 test('a resync replaces the hosts and adds the announcements, and only a change is reported', () => {
   const watches = new Map<string, (event: WatchEvent) => void>();
-  const watch: Store['watch'] = (prefix, onEvent) => (watches.set(prefix, onEvent), { close: () => watches.delete(prefix) });
+  const watch: Store['watch'] = (prefix, onEvent) => (
+    watches.set(prefix, onEvent),
+    { close: () => watches.delete(prefix) }
+  );
   const visitors = new Visitors({ ...memoryStore(), watch }, 'hosts/');
   const resync = (prefix: string, name: string, value: unknown): unknown[] => {
-    watches.get(prefix)!({ type: 'resync', entries: [{ key: prefix + name, value, revision: 1 }], revision: 1 });
+    watches.get(prefix)!({
+      type: 'resync',
+      entries: [{ key: prefix + name, value, revision: 1 }],
+      revision: 1,
+    });
     return [visitors.current, visitors.onChange.count];
   };
   assert.deepEqual(resync('trust/visitors/', '192.0.2.7', Infinity), [['192.0.2.7'], 1]);

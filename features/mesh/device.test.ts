@@ -122,11 +122,19 @@ test('of very many silent peers, 32 are renewed at a time, those first that have
 
 test('a device is removed once, however often that is requested', async (context) => {
   const deleted: number[] = [];
-  const netlink = { link: () => ({ index: 7 }), deleteLink: (index: number) => deleted.push(index), close: () => {} };
+  const netlink = {
+    link: () => ({ index: 7 }),
+    deleteLink: (index: number) => deleted.push(index),
+    close: () => {},
+  };
   context.mock.method(Netlink, 'open', () => netlink);
   const map = { get: () => undefined, replace: () => {} };
   const object = { maps: { config: map, node: map, wireguard: map }, forget: () => {} };
-  const device = new Device(sketchOf<Netlink>({}), sketchOf<ConstructorParameters<typeof Device>[1]>(object), { file: '', publicKey: '' });
+  const device = new Device(
+    sketchOf<Netlink>({}),
+    sketchOf<ConstructorParameters<typeof Device>[1]>(object),
+    { file: '', publicKey: '' },
+  );
   for (let round = 0; round < 2; round++) await device.remove();
   assert.deepEqual(deleted, [7]);
 });

@@ -64,7 +64,11 @@ test("a cluster becomes a peer only if its answer has the token's name and range
 test('a refusal keeps its code only if that is a known one, and its hint only if that is a text', async (context) => {
   const { world, connect } = await playEu(context);
   world.answer = { refusal: { code: 'OTHER', message: 'no', hint: 7 } };
-  await assert.rejects(connect(), { code: 'MESH_REFUSED', message: 'cluster eu refuses: no', hint: undefined });
+  await assert.rejects(connect(), {
+    code: 'MESH_REFUSED',
+    message: 'cluster eu refuses: no',
+    hint: undefined,
+  });
   world.answer = { refusal: { code: 'MESH_BUSY', hint: 'wait' } };
   await assert.rejects(connect(), { code: 'MESH_BUSY', hint: 'wait' });
 });
@@ -188,12 +192,16 @@ test('a host that resets the connection counts as refusing it', async (context) 
   const server = createServer((socket) => socket.once('data', () => socket.resetAndDestroy()));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   context.after(() => void server.close());
-  assert.equal(await dial(server.address() as AddressInfo, { kind: 'peer', name: 'us' }, 'secret'), 'refused');
+  assert.equal(
+    await dial(server.address() as AddressInfo, { kind: 'peer', name: 'us' }, 'secret'),
+    'refused',
+  );
 });
 
 test('fields of the wrong type count as missing', () => {
   assert.deepEqual([messageFields(null), messageFields('text'), parseAddresses(7)], [{}, {}, []]);
   assert.throws(() => parseName(7), { code: 'MESH_NAME' });
-  for (const token of [{ secret: 'secret' }, { expires: Infinity }]) assert.equal(validToken(token), undefined);
+  for (const token of [{ secret: 'secret' }, { expires: Infinity }])
+    assert.equal(validToken(token), undefined);
   assert.equal(isSameMember({ name: 'eu', cidr: EU }, { name: 'eu', cidr: US }), false);
 });

@@ -90,7 +90,11 @@ test('a host that has left its cluster loses the device and the key of the mesh,
   const stateDir = mkdtempSync(join(tmpdir(), 'weir-mesh-'));
   context.after(() => rmSync(stateDir, { recursive: true }));
   const deleted: number[] = [];
-  const netlink = { link: () => ({ index: 7 }), deleteLink: (index: number) => deleted.push(index), close: () => {} };
+  const netlink = {
+    link: () => ({ index: 7 }),
+    deleteLink: (index: number) => deleted.push(index),
+    close: () => {},
+  };
   context.mock.method(Netlink, 'open', () => netlink);
   const map = { get: () => undefined, replace: () => {} };
   const object = { maps: { config: map, node: map, wireguard: map }, forget: () => {} };

@@ -4,7 +4,12 @@ import { addressBytes, Listeners, TCP, type TaskOptions } from '../../base/core/
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 // past the index: the test must not list or end the sockets of the machine.
 import { NetlinkSocket } from '../../base/kernel/netlink/socket.ts';
-import { endFormerConnections, formerAddresses, type FormerConnections, meshNetworksSubsystem } from './follow-ranges.ts';
+import {
+  endFormerConnections,
+  formerAddresses,
+  type FormerConnections,
+  meshNetworksSubsystem,
+} from './follow-ranges.ts';
 
 const FORMER = { cidr: '10.222.0.0/16', closedUntil: 1 };
 
@@ -78,7 +83,11 @@ function socketMessage([port, remote]: Connection): Buffer {
 }
 
 /** Ends the connections with `FORMER` among some TCP sockets. Returns the local ports of those that it has chosen. */
-async function endAmong(context: TestContext, sockets: Connection[], { canEnd = true, namespaces = [] as string[] } = {}) {
+async function endAmong(
+  context: TestContext,
+  sockets: Connection[],
+  { canEnd = true, namespaces = [] as string[] } = {},
+) {
   const ended: number[] = [];
   context.mock.method(NetlinkSocket.prototype, 'dump', ({ body }: { body: Buffer }) =>
     body[0] === AF_INET6 && body[1] === TCP
@@ -89,7 +98,11 @@ async function endAmong(context: TestContext, sockets: Connection[], { canEnd = 
     ended.push(body.readUInt16BE(8));
   });
   async function* flows() {
-    for (const [port, address] of [[2, '10.222.0.5'], [3, '10.221.0.5'], [4, '10.222.0.5']] as const)
+    for (const [port, address] of [
+      [2, '10.222.0.5'],
+      [3, '10.221.0.5'],
+      [4, '10.222.0.5'],
+    ] as const)
       yield { source: { address: CLIENT, port }, destination: { address } };
   }
   const datapath = sketchOf<FormerConnections['datapath']>({
@@ -101,12 +114,20 @@ async function endAmong(context: TestContext, sockets: Connection[], { canEnd = 
 }
 
 test('a socket ends if it leads to a former cluster, directly or through a service', async (context) => {
-  const sockets: Connection[] = [[1, '10.222.0.5'], [2, SERVICE], [3, SERVICE], [4, '10.221.0.9']];
+  const sockets: Connection[] = [
+    [1, '10.222.0.5'],
+    [2, SERVICE],
+    [3, SERVICE],
+    [4, '10.221.0.9'],
+  ];
   assert.deepEqual(await endAmong(context, sockets), { hasSockets: false, ended: [1, 2] });
 });
 
 test('sockets that the kernel cannot end are reported', async (context) => {
-  const sockets: Connection[] = [[1, '10.222.0.5'], [4, '10.221.0.9']];
+  const sockets: Connection[] = [
+    [1, '10.222.0.5'],
+    [4, '10.221.0.9'],
+  ];
   assert.equal((await endAmong(context, sockets, { canEnd: false })).hasSockets, true);
 });
 

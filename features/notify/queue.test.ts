@@ -9,12 +9,21 @@ const NOTIFICATION = { kind: 'denied', id: 'a1', text: 'text', time: '2026-05-04
 
 test('a saved queue is damaged if a number is beyond the last one, or a text is none', async (context) => {
   const { file } = writeWebhooks(context, '');
-  const state = { last: 1, settled: 0, positions: {}, waiting: [{ ...NOTIFICATION, number: 1 }], reported: {} };
+  const state = {
+    last: 1,
+    settled: 0,
+    positions: {},
+    waiting: [{ ...NOTIFICATION, number: 1 }],
+    reported: {},
+  };
   const loads = (change: object): Promise<boolean> => {
     writeFileSync(file, JSON.stringify({ ...state, ...change }));
     return new Queue(file).load();
   };
-  assert.deepEqual([await loads({}), await loads({ settled: 2 }), await loads({ reported: { docker: 7 } })], [true, false, false]);
+  assert.deepEqual(
+    [await loads({}), await loads({ settled: 2 }), await loads({ reported: { docker: 7 } })],
+    [true, false, false],
+  );
 });
 
 test('a webhook gets only what it lacks, and the queue keeps only what some webhook lacks', async (context) => {

@@ -9,7 +9,9 @@ import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { streamFlows } from './flow-stream.ts';
 
 // This test is the first, because its mock could not clear the real timer of a stream that is still closing.
-test('a stream sends its head before any flow, but only if the agent answers, and nothing after its end', async ({ mock }) => {
+test('a stream sends its head before any flow, but only if the agent answers, and nothing after its end', async ({
+  mock,
+}) => {
   mock.timers.enable({ apis: ['setInterval'] });
   const steps: string[] = [];
   const note = (step: string) => (): never => steps.push(step) as never;

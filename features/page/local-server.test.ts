@@ -3,7 +3,12 @@ import { once } from 'node:events';
 import { type IncomingMessage, request, type RequestOptions, type ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { type Answers, type FakeAgent, refuse, withCommands } from '../../base/command/fake-agent.test-support.ts';
+import {
+  type Answers,
+  type FakeAgent,
+  refuse,
+  withCommands,
+} from '../../base/command/fake-agent.test-support.ts';
 import { Client } from '../../base/command/index.ts';
 import { addUi } from './cli.ts';
 import { type PageServer, servePage } from './local-server.ts';
@@ -120,7 +125,10 @@ test("the agent's error is passed on, and ends a stream of flows that has begun"
 
 test('the list manual is empty until it exists', async (context) => {
   const lists = [{ name: 'downloaded' }];
-  const { url } = await serve(context, { 'GET /v1/block/lists': lists, 'GET /v1/block/lists/manual': ['entry'] });
+  const { url } = await serve(context, {
+    'GET /v1/block/lists': lists,
+    'GET /v1/block/lists/manual': ['entry'],
+  });
   assert.equal(await text(await ask(`${url}v1/block/manual`)), '[]');
   lists.push({ name: 'manual' });
   assert.equal(await text(await ask(`${url}v1/block/manual`)), '["entry"]');

@@ -26,7 +26,10 @@ test('a password is refused if its repetition differs or is missing', async () =
 
 test('the terminal shows input again after the password', async () => {
   const modes: boolean[] = [];
-  const input = Object.assign(new PassThrough(), { isTTY: true, setRawMode: (isRaw: boolean) => modes.push(isRaw) });
+  const input = Object.assign(new PassThrough(), {
+    isTTY: true,
+    setRawMode: (isRaw: boolean) => modes.push(isRaw),
+  });
   input.write('secret\nsecret\n');
   await readPassword({ ...typing(''), openStdin: () => input });
   assert.deepEqual(modes, [true, false]);

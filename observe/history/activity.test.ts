@@ -123,7 +123,13 @@ test('an edge was not first seen after it was last seen', async () => {
 
 test('audited requests are no denials', async () => {
   const host = await answer('shop/web', [row({ verdict: 'audited' }, { requests: 2 })]);
-  assert.deepEqual([host.series[0]?.[1][0]?.[2], merge([host], 'shop/web', HOUR).sums], [[0, 0, 0, 0], [0, 0, 0, 0]]);
+  assert.deepEqual(
+    [host.series[0]?.[1][0]?.[2], merge([host], 'shop/web', HOUR).sums],
+    [
+      [0, 0, 0, 0],
+      [0, 0, 0, 0],
+    ],
+  );
 });
 
 test('all edges to the outside share one series', async () => {
@@ -148,7 +154,10 @@ test('a period that reaches into the time counts only for the edges that were us
   const collector = new ActivityCollector('shop/web', { start: NOW - HOUR, end: NOW }, 1_000);
   const before = { lastSeen: NOW - 2 * HOUR, sent: 10 };
   await collector.add({ start: NOW - MINUTE, end: NOW }, [row({}, { sent: 1 })]);
-  await collector.add({ start: NOW - DAY, end: NOW - MINUTE }, [row({}, before), row({ port: '81' }, before)]);
+  await collector.add({ start: NOW - DAY, end: NOW - MINUTE }, [
+    row({}, before),
+    row({ port: '81' }, before),
+  ]);
   assert.deepEqual(collector.result().rows, [row({}, { sent: 11 })]);
 });
 
@@ -157,13 +166,18 @@ test('an edge was first seen in its oldest period, also if a full table has join
   const rows = [row({}, {}), row({ port: '81' }, {})];
   for (const minutes of [1, 3, 2]) await collector.add({ start: NOW - minutes * MINUTE, end: NOW }, rows);
   const { rows: counted, firstSeen } = collector.result();
-  assert.deepEqual(counted.map(([key]) => new Map(firstSeen).get(key)), [NOW - 3 * MINUTE, NOW - 3 * MINUTE]);
+  assert.deepEqual(
+    counted.map(([key]) => new Map(firstSeen).get(key)),
+    [NOW - 3 * MINUTE, NOW - 3 * MINUTE],
+  );
 });
 
 test('an activity has the request patterns of its own edges only', async (t) => {
   const host = await new Host(t).start();
   host.request();
-  const counts = ['client', 'db'].map(async (name) => (await host.history.activity(name, 60)).patterns.length);
+  const counts = ['client', 'db'].map(
+    async (name) => (await host.history.activity(name, 60)).patterns.length,
+  );
   assert.deepEqual(await Promise.all(counts), [1, 0]);
 });
 
@@ -174,6 +188,9 @@ test('the counts of denials leave out audited edges, and those that were last de
   host.count({ isAudited: true, opened: 1 });
   for (let count = 0; count < 2; count++) host.drop();
   host.history.collect();
-  assert.deepEqual((await host.history.deniedCounts(60)).map(({ count }) => count), [2]);
+  assert.deepEqual(
+    (await host.history.deniedCounts(60)).map(({ count }) => count),
+    [2],
+  );
   assert.equal((await host.history.denials({ start: 0, end: host.now }, 10, () => true)).length, 2);
 });

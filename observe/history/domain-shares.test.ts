@@ -23,7 +23,9 @@ function setUp() {
   /** Returns each domain's part of `total`, in a count with `opened` new connections. */
   const divide = (opened: number, total = opened, port?: number): Record<string, number> =>
     Object.fromEntries(
-      shares.take(flowTo('any', port), 'allowed', opened, COUNTED).map(({ domain, of }) => [domain, of(total)]),
+      shares
+        .take(flowTo('any', port), 'allowed', opened, COUNTED)
+        .map(({ domain, of }) => [domain, of(total)]),
     );
   return { shares, open, divide };
 }

@@ -19,7 +19,10 @@ function rowOf(key: string, lastSeen = 1): Row {
 
 /** Returns a period with a column of zeros, whose header may contradict its keys. */
 function periodOf(rows: number, keys: string): PeriodRows {
-  return new PeriodRows({ rows, columns: 1, flows: [] }, Buffer.concat([Buffer.alloc(8 * rows), Buffer.from(keys)]));
+  return new PeriodRows(
+    { rows, columns: 1, flows: [] },
+    Buffer.concat([Buffer.alloc(8 * rows), Buffer.from(keys)]),
+  );
 }
 
 test('a file omits the last columns and the flows if no row has them', async () => {
@@ -30,7 +33,10 @@ test('a file omits the last columns and the flows if no row has them', async () 
 
 test('a search returns only the rows whose keys contain the text, in steps of many rows', async () => {
   const keys = Array.from({ length: 3_000 }, (_, at) => `row ${at}`);
-  await writeRows(path, [...keys, 'a web', 'row 5 web', 'z web'].map((key) => rowOf(key)));
+  await writeRows(
+    path,
+    [...keys, 'a web', 'row 5 web', 'z web'].map((key) => rowOf(key)),
+  );
   const { result, steps } = countSteps((await readRows(path)).search('web'));
   assert.deepEqual(result, [rowOf('a web'), rowOf('row 5 web'), rowOf('z web')]);
   assert.ok(steps >= 3 && steps < 30, `${steps} steps`);

@@ -43,7 +43,11 @@ async function open(t: TestContext, host = newHost(t)) {
   const { state, datapath, traffic } = fakeDatapath();
   const tasks = new Map<string, TaskOptions>();
   const answerers = new Map<string, (body: unknown) => unknown>();
-  const [onFlow, onBatch, onVerdictsNeeded] = [new Listeners<[FlowKind, Occurrence]>(), new Listeners(), new Listeners()];
+  const [onFlow, onBatch, onVerdictsNeeded] = [
+    new Listeners<[FlowKind, Occurrence]>(),
+    new Listeners(),
+    new Listeners(),
+  ];
   const nodes = [
     { name: 'three', address: '192.0.2.3' },
     { name: 'two', address: '192.0.2.2' },
@@ -188,7 +192,10 @@ test('every third count begins a new table', async (t) => {
 
 test("the names of other hosts' containers are read once while they do not change", (t) => {
   const { datapath } = fakeDatapath();
-  const [running, list] = [followContainerNames({ datapath } as never), t.mock.method(datapath.overlay, 'list')];
+  const [running, list] = [
+    followContainerNames({ datapath } as never),
+    t.mock.method(datapath.overlay, 'list'),
+  ];
   for (const name of ['b', 'c']) running().has(name);
   assert.equal(list.mock.callCount(), 1);
 });

@@ -1,6 +1,6 @@
 /** What the embedded store accepts as its files, and what it leaves open. */
 import assert from 'node:assert/strict';
-import { mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 import { isOpen, keysOf, newFile, open } from './files.test-support.ts';
@@ -106,4 +106,13 @@ test('revoking a lease sees the writes of its own group', async () => {
     ['replaced'],
   );
   await store.close();
+});
+
+test('a damaged line before an intact one is refused with its position', async () => {
+  const file = newFile();
+  const store = await open(file);
+  await store.put('a', 1);
+  await store.close();
+  writeFileSync(`${file}.journal`, `damaged\n${readFileSync(`${file}.journal`, 'utf8')}`);
+  await assert.rejects(keysOf(file), /damaged at byte 0/);
 });

@@ -1,7 +1,8 @@
 /** The embedded store on a disk that fails. */
 import assert from 'node:assert/strict';
-import { appendFileSync, mkdirSync, renameSync, rmdirSync, statSync } from 'node:fs';
+import { appendFileSync, mkdirSync, renameSync, rmdirSync, rmSync, statSync } from 'node:fs';
 import { type FileHandle, open as openFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { isOpen, keysOf, newFile, open } from './files.test-support.ts';
 
@@ -140,4 +141,26 @@ test('a failed compaction loses nothing, and is repeated only when the journal h
   await store.close();
   assert.equal(statSync(`${file}.journal`).size, 0);
   assert.deepEqual(await keysOf(file), ['a', 'b', 'c']);
+});
+
+test('the writes of one turn of the event loop take one write to the disk', async (t) => {
+  const [disk, store] = [await faultyDisk(t), await open(newFile())];
+  disk.calls.length = 0;
+  await Promise.all(['a', 'b', 'c'].map((key) => store.put(key, 1)));
+  assert.deepEqual(disk.calls, ['write']);
+  await store.close();
+});
+
+test('a repair syncs the parent folder only if it has created the folder of the store again', async (t) => {
+  const [disk, file] = [await faultyDisk(t), newFile()];
+  const store = await open(file);
+  const syncsAfterLoss = async (...paths: string[]): Promise<number> => {
+    for (const path of paths) rmSync(path, { recursive: true });
+    disk.calls.length = 0;
+    await store.comparison.repair?.();
+    return disk.calls.filter((name) => name === 'sync').length;
+  };
+  const ofFiles = await syncsAfterLoss(file, `${file}.journal`);
+  assert.equal(await syncsAfterLoss(dirname(file)), ofFiles + 1);
+  await store.close();
 });

@@ -149,5 +149,8 @@ test("an error of the data that is no guard's refusal is reported as an unreacha
 
 test('a temporary host says so when it refuses a join with another time', async () => {
   const sources = sketchOf<Sources>({ managed: { membership: { ...membership, temporarySeconds: 60 } } });
-  await assert.rejects(confirmMembership(sources, { token: '', temporarySeconds: 90 }, TOKEN), /temporary for 60 s$/);
+  await assert.rejects(
+    confirmMembership(sources, { token: '', temporarySeconds: 90 }, TOKEN),
+    /temporary for 60 s$/,
+  );
 });

@@ -163,7 +163,10 @@ test("a recovery changes nothing while etcd works, and otherwise starts with the
     hosts: { peers: new Map() },
     networks: { list: () => [] },
   });
-  Object.assign(sources.managed, { membership: { cluster: 'shop' }, replace: (create: () => unknown) => create() });
+  Object.assign(sources.managed, {
+    membership: { cluster: 'shop' },
+    replace: (create: () => unknown) => create(),
+  });
   let now = 0;
   context.mock.method(monotonicClock, 'now', () => (now += 60_000));
   context.mock.method(EtcdMembership.prototype, 'copy', async (prefix: string) =>
@@ -177,5 +180,7 @@ test("a recovery changes nothing while etcd works, and otherwise starts with the
 });
 
 test("an init does not take a cluster on the user's own etcd for one that it has created", async (context) => {
-  await assert.rejects(newHost(context, { cluster: { name: 'weir' } }).commands.init({}), { code: 'CLUSTER_EXISTS' });
+  await assert.rejects(newHost(context, { cluster: { name: 'weir' } }).commands.init({}), {
+    code: 'CLUSTER_EXISTS',
+  });
 });

@@ -6,7 +6,11 @@ import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts'
 import { keepRequest, readdressing, returnTask } from './returning.ts';
 
 /** Runs the task twice, and resolves to the number of its attempts to join. */
-async function attempts(isEvicted: boolean, code: string, Failure: typeof UserError | typeof HostError = UserError): Promise<number> {
+async function attempts(
+  isEvicted: boolean,
+  code: string,
+  Failure: typeof UserError | typeof HostError = UserError,
+): Promise<number> {
   const store = memoryStore();
   await keepRequest(store, { token: 't' });
   let count = 0;

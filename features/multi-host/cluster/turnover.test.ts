@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
 import { test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { monotonicClock, silentLog } from '../../../base/core/index.ts';
@@ -107,18 +108,22 @@ test('a refusal says whether the name or the address is taken, and whether that 
 
 test('a successor waits until the eviction has ended, which runs once and lets no replaced host return', async (t) => {
   const { world, store, hosts, pass, apply } = cluster(t);
-  const [turn, ended] = [Promise.withResolvers<boolean>(), Promise.withResolvers<void>()];
-  pass(60, { ...DEAD, onTurn: () => turn.promise });
+  const events = new EventEmitter();
+  const turn = once(events, 'turn').then(() => true);
+  pass(60, { ...DEAD, onTurn: () => turn });
   await apply('old', '192.0.2.3');
   await apply('old', '192.0.2.3');
   const put = t.mock.method(store, 'put');
-  world.onEvict = () => ended.promise;
-  turn.resolve(true);
+  world.onEvict = async () => void (await once(events, 'evicted'));
+  events.emit('turn');
   await setImmediate();
   assert.deepEqual([hosts.has('old'), await apply('old', '192.0.2.3')], [false, 'JOIN_PENDING']);
-  ended.resolve();
+  events.emit('evicted');
   await setImmediate();
-  assert.deepEqual([await apply('old', '192.0.2.3'), world.releases, put.mock.callCount()], ['admitted', 1, 0]);
+  assert.deepEqual(
+    [await apply('old', '192.0.2.3'), world.releases, put.mock.callCount()],
+    ['admitted', 1, 0],
+  );
 });
 
 test('a host is not evicted if it returns, or another host evicts it, while this one waits for its turn', async (t) => {
@@ -142,7 +147,10 @@ test('the store is not read while no host is silent, and no turn is taken before
 });
 
 test("a host's silence begins with its last sign of life: its entry, unless probes have missed it before", async (t) => {
-  for (const [state, evicted] of [['unreachable', ['old']], [undefined, []]] as const) {
+  for (const [state, evicted] of [
+    ['unreachable', ['old']],
+    [undefined, []],
+  ] as const) {
     const { world, pass, apply } = cluster(t);
     pass(60, { state });
     pass(1, { hasEntry: false });

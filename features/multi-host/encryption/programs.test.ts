@@ -6,7 +6,14 @@ import { syncBuiltinESMExports } from 'node:module';
 import { test, type TestContext } from 'node:test';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { ERRNO, KernelError, type Netlink } from '../../../base/kernel/index.ts';
-import { createDevice, openDevice, readDevice, requireWireguard, setPeers, wireguardEndpoint } from './wireguard.ts';
+import {
+  createDevice,
+  openDevice,
+  readDevice,
+  requireWireguard,
+  setPeers,
+  wireguardEndpoint,
+} from './wireguard.ts';
 
 const NO_MODULE = new KernelError('create a device', ERRNO.EOPNOTSUPP);
 
@@ -14,7 +21,10 @@ const NO_MODULE = new KernelError('create a device', ERRNO.EOPNOTSUPP);
 function programs(context: TestContext, outcome: number | string = 0): string[] {
   const started: string[] = [];
   const spawn = context.mock.method(childProcess, 'spawn', (program: string) => {
-    const child = Object.assign(new EventEmitter(), { stdout: new EventEmitter(), stderr: new EventEmitter() });
+    const child = Object.assign(new EventEmitter(), {
+      stdout: new EventEmitter(),
+      stderr: new EventEmitter(),
+    });
     started.push(program);
     queueMicrotask(() => {
       child.stdout.emit('data', Buffer.from('its output'));
@@ -41,7 +51,10 @@ function kernel(refusal: Error): Netlink {
 
 test('wireguard-go is started only if the kernel has no WireGuard, and is asked once before it is used', async (context) => {
   const started = programs(context);
-  for (const refusal of [new KernelError('create a device', ERRNO.EPERM), Object.assign(new Error('other'), { errno: 'EOPNOTSUPP' })])
+  for (const refusal of [
+    new KernelError('create a device', ERRNO.EPERM),
+    Object.assign(new Error('other'), { errno: 'EOPNOTSUPP' }),
+  ])
     await assert.rejects(createDevice(kernel(refusal), 'wg0'), refusal);
   await createDevice(kernel(NO_MODULE), 'wg0');
   assert.deepEqual(started, ['wireguard-go', 'wg']);
@@ -49,13 +62,16 @@ test('wireguard-go is started only if the kernel has no WireGuard, and is asked 
 
 test('a device that is gone after the start of wireguard-go is an error', async (context) => {
   programs(context);
-  await assert.rejects(openDevice(kernel(NO_MODULE), sketchOf({}), 'wg0'), /device wg0 is missing/);
+  await assert.rejects(openDevice(kernel(NO_MODULE), { attach: () => assert.fail('it has attached a program') }, 'wg0'), /device wg0 is missing/);
 });
 
 test('a missing program is reported with its package', async (context) => {
   programs(context, 'ENOENT');
   await assert.rejects(readDevice('wg0'), { message: 'wg is not installed', hint: /wireguard-tools$/ });
-  await assert.rejects(requireWireguard(kernel(NO_MODULE)), { message: 'the kernel has no WireGuard', hint: /wireguard-go$/ });
+  await assert.rejects(requireWireguard(kernel(NO_MODULE)), {
+    message: 'the kernel has no WireGuard',
+    hint: /wireguard-go$/,
+  });
 });
 
 test('a program that cannot start for another reason is not reported as missing', async (context) => {
@@ -66,7 +82,9 @@ test('a program that cannot start for another reason is not reported as missing'
 test('an error never has the output of wg, which contains the private key', async (context) => {
   programs(context, 1);
   await assert.rejects(readDevice('wg0'), { message: 'wg has failed: its error' });
-  await assert.rejects(createDevice(kernel(NO_MODULE), 'wg0'), { message: 'wireguard-go has failed: its output' });
+  await assert.rejects(createDevice(kernel(NO_MODULE), 'wg0'), {
+    message: 'wireguard-go has failed: its output',
+  });
 });
 
 test('peers that have not changed need no program', async (context) => {

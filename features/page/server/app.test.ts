@@ -66,7 +66,10 @@ test('a logout succeeds if the login has ended already', async (context) => {
 
 test('a path for reading is not served with POST', async (context) => {
   const { ask } = await serve(context, { [SESSION]: {}, 'GET /v1/status': {} });
-  assert.match(await ask('/v1/status', { method: 'POST', headers: { ...COOKIE, 'weir-page': '1' } }), /^404 /);
+  assert.match(
+    await ask('/v1/status', { method: 'POST', headers: { ...COOKIE, 'weir-page': '1' } }),
+    /^404 /,
+  );
 });
 
 test('the page gets a base only below a prefix', async (context) => {
