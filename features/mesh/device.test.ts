@@ -138,3 +138,10 @@ test('a device is removed once, however often that is requested', async (context
   for (let round = 0; round < 2; round++) await device.remove();
   assert.deepEqual(deleted, [7]);
 });
+
+test('a peer gets its new addresses also beside one that stays as it is', async (context) => {
+  const { setAt } = openDevice(context);
+  const a = { isAnswering: true };
+  await setAt(0, { a, b: a });
+  assert.equal(await setAt(1, { a, b: { ...a, allowedIps: ['fd00::2/128'] } }), '-b +b');
+});

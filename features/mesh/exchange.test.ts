@@ -1,13 +1,14 @@
 /** Each side of `weir mesh connect`, with another side that the test plays. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
+import { HostError } from '../../base/core/index.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { LAST_MESH_INDEX } from '../../base/identity/index.ts';
 import { connectWithKey, Link, MESH_KEYS } from '../../cluster/index.ts';
 import { dial, listen } from './link.ts';
-import { isSameMember, messageFields, parseAddresses, parseName } from './member.ts';
+import { isSameMember, messageFields, parseAddresses, parseMember, parseName } from './member.ts';
 import { newSecret, Registry, validToken } from './registry.ts';
 import { type Site, startSite } from './site.test-support.ts';
 import { decodeToken, encodeToken } from './token.ts';
@@ -132,11 +133,13 @@ test('a token that is rotated after a link was opened with it connects no cluste
 
 test('a caller learns that a cluster has failed, but not the details', async (context) => {
   const eu = await startSite(context, 'eu', EU);
-  const link = await call(context, eu, await eu.token());
-  const failure = Object.assign(new Error('10.0.0.7 does not answer'), { code: 'MESH_BUSY' });
+  const [token, reason] = [await eu.token(), '10.0.0.7 does not answer'];
+  let failure: Error;
   context.mock.method(Registry.prototype, 'locked', () => Promise.reject(failure));
-  const { code, message } = messageFields((await answerTo(link, HELLO))['refusal']);
-  assert.deepEqual([code, message], ['MESH_REFUSED', 'its agent has failed']);
+  for (failure of [new HostError('STORE_UNREACHABLE', reason), Object.assign(new Error(reason), { code: 'MESH_BUSY' })]) {
+    const { code, message } = messageFields((await answerTo(await call(context, eu, token), HELLO))['refusal']);
+    assert.deepEqual([code, message], ['MESH_REFUSED', 'its agent has failed']);
+  }
 });
 
 test('of two clusters that connect with each other at once, the first by name waits longer for the lock', async (context) => {
@@ -174,20 +177,6 @@ test('a client that is neither a peer nor the holder of a token gets no key', as
   assert.deepEqual(asked, []);
 });
 
-test('of more than 256 connections without a handshake, the oldest is closed', async (context) => {
-  const server = await listen(0, { secretOf: () => undefined, accept: () => {} });
-  const accepted: { destroyed: boolean }[] = [];
-  server.on('connection', (socket) => accepted.push(socket));
-  const { port } = server.address() as AddressInfo;
-  const clients = Array.from({ length: 257 }, () => connect(port, '127.0.0.1').on('error', () => {}));
-  context.after(() => {
-    for (const client of clients) client.destroy();
-    server.close();
-  });
-  await until('all are accepted', () => accepted.length === clients.length);
-  assert.equal(accepted[0]?.destroyed, true);
-});
-
 test('a host that resets the connection counts as refusing it', async (context) => {
   const server = createServer((socket) => socket.once('data', () => socket.resetAndDestroy()));
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -203,5 +192,46 @@ test('fields of the wrong type count as missing', () => {
   assert.throws(() => parseName(7), { code: 'MESH_NAME' });
   for (const token of [{ secret: 'secret' }, { expires: Infinity }])
     assert.equal(validToken(token), undefined);
-  assert.equal(isSameMember({ name: 'eu', cidr: EU }, { name: 'eu', cidr: US }), false);
+  assert.throws(() => parseMember({ name: 'us', cidr: 7 }), { code: 'BAD_CIDR' });
+});
+
+test('a member is the same only with the same name and range', () => {
+  for (const other of [{ name: 'eu', cidr: US }, { name: 'us', cidr: EU }])
+    assert.equal(isSameMember({ name: 'eu', cidr: EU }, other), false);
+});
+
+test('a caller of another version, or with a range that is not IPv4, is told why it is refused', async (context) => {
+  const eu = await startSite(context, 'eu', EU);
+  const token = await eu.token();
+  for (const [change, expected] of [
+    [{ version: 2 }, /cannot connect/],
+    [{ cidr: 'fd00::/16' }, /it is not IPv4/],
+  ] as const)
+    assert.match(JSON.stringify(await answerTo(await call(context, eu, token), { ...HELLO, ...change })), expected);
+});
+
+test('of more than 256 open connections without a handshake, the oldest is closed', async (context) => {
+  const [links, accepted] = [[] as Link[], [] as Socket[]];
+  const server = await listen(0, { secretOf: () => 'secret', accept: (_, link) => links.push(link) });
+  server.on('connection', (socket: Socket) => accepted.push(socket));
+  const { port } = server.address() as AddressInfo;
+  const clients: Socket[] = [];
+  context.after(() => {
+    for (const client of clients) client.destroy();
+    for (const link of links) link.close();
+    server.close();
+  });
+  const open = async (count: number): Promise<void> => {
+    const total = accepted.length + count;
+    for (let at = 0; at < count; at++) clients.push(connect(port, '127.0.0.1').on('error', () => {}));
+    await until('all are accepted', () => accepted.length === total);
+  };
+  links.push((await dial({ address: '127.0.0.1', port }, { kind: 'peer', name: 'us' }, 'secret')) as Link);
+  await until('both ends have the link', () => links.length === 2);
+  await open(2);
+  await once(accepted[2]!.destroy(), 'close');
+  await open(255);
+  assert.deepEqual([accepted[0]?.destroyed, accepted[1]?.destroyed], [false, false]);
+  await open(1);
+  assert.deepEqual([accepted[0]?.destroyed, accepted[1]?.destroyed], [false, true]);
 });

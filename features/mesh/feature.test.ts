@@ -39,6 +39,7 @@ test('a mesh that has a name is restored once, and serves only when the agent do
   await subsystem.restore?.();
   assert.deepEqual(steps, ['restore', 'listener']);
   await subsystem.serve?.();
+  await subsystem.mesh.started();
   await subsystem.close?.();
   assert.deepEqual(steps, ['restore', 'listener', 'serve', 'stop task', 'close']);
 });

@@ -13,12 +13,12 @@ import {
 
 const FORMER = { cidr: '10.222.0.0/16', closedUntil: 1 };
 
-async function followRanges(context: TestContext) {
+async function followRanges(context: TestContext, restored: { cidr: string }[] = []) {
   const [steps, tasks, remotes] = [[] as string[], [] as TaskOptions[], new Map<string, unknown>()];
   const note = (step: string) => () => void steps.push(step);
   context.mock.method(NetlinkSocket.prototype, 'dump', () => []);
   const meshPrefixes = {
-    foreign: [] as { cidr: string; closedUntil?: number }[],
+    foreign: restored as { cidr: string; closedUntil?: number }[],
     onChange: new Listeners(),
     due: () => meshPrefixes.foreign.filter(({ closedUntil }) => closedUntil !== undefined),
     save: note('save'),
@@ -45,7 +45,7 @@ async function followRanges(context: TestContext) {
     for (const { run } of tasks) await run(new AbortController().signal, () => {});
     return steps.splice(0).join(', ');
   };
-  return { remotes, runWith };
+  return { remotes, tasks, runWith };
 }
 
 test('the ranges are stored, closed and routed from the first other cluster on, and after each change', async (context) => {
@@ -59,6 +59,7 @@ test('the connections with a former cluster are ended until the datapath has non
   const { remotes, runWith } = await followRanges(context);
   remotes.set('10.222.0.2', {}).set('10.222.9.2', {});
   assert.match(await runWith(FORMER), /, sweep 10.222.0.2,10.222.9.2$/);
+  assert.match(await runWith(FORMER, { cidr: '10.222.9.0/24' }), /, sweep 10.222.0.2$/);
   remotes.delete('10.222.0.2');
   assert.match(await runWith(FORMER, { cidr: '10.222.9.0/24' }), /, sweep 10.222.0.2, ended$/);
 });
@@ -134,4 +135,8 @@ test('sockets that the kernel cannot end are reported', async (context) => {
 test('a container that has stopped has no sockets, whether its namespace is gone or is a plain file again', async (context) => {
   const namespaces = [`${import.meta.filename}.gone`, import.meta.filename];
   assert.equal((await endAmong(context, [], { namespaces })).hasSockets, false);
+});
+
+test('the tasks start with the agent if another cluster is connected already', async (context) => {
+  assert.notEqual((await followRanges(context, [{ cidr: FORMER.cidr }])).tasks.length, 0);
 });

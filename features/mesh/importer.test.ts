@@ -25,6 +25,8 @@ class Host {
   /** The addresses of each change that the followers have got. */
   readonly changes: string[] = [];
   isFull = false;
+  /** The address that is not admitted. */
+  used = addressOf(99);
   /** The end of the work of those who follow the containers. */
   followed = Promise.resolve();
   #updated = Promise.resolve();
@@ -48,7 +50,7 @@ class Host {
       },
       hostOf: (node) => (node === 'one' ? 'fd77:6569:6d65:7368::1' : undefined),
       hasName: (name) => this.names.has(name),
-      admit: (address) => assert.notEqual(address, addressOf(99), 'this cluster uses the address'),
+      admit: (address) => assert.notEqual(address, this.used, 'this cluster uses the address'),
     });
     this.records.onChange.add((_, addresses) => void (this.#updated = this.importer.update(addresses)));
   }
@@ -349,4 +351,34 @@ test('the number of an identity is free for other labels once no container has i
     await host.apply(added(2, DB), added(3, { identity: 400 }));
     assert.deepEqual(host.identities(2, 3), [FIRST, meshIdentity(US.index, 400)]);
   }
+});
+
+test('an address is admitted when it enters the datapath, and not again when its container changes', async () => {
+  const host = new Host();
+  await host.apply(added(1));
+  host.used = addressOf(1);
+  await host.apply(added(1, { name: 'renamed' }));
+  assert.equal(host.remotes.get(addressOf(1))?.name, 'renamed');
+  await host.apply(removed(1));
+  await host.apply(added(1));
+  assert.equal(host.remotes.size, 0);
+});
+
+test('labels are sorted, and a container that found no room holds no number', async () => {
+  const host = new Host();
+  host.isFull = true;
+  await host.apply(added(1));
+  host.isFull = false;
+  await host.apply(added(2, { labels: ['container:b=1', 'container:c=1', 'container:a=1'] }));
+  const { identity, labels = [] } = host.remotes.get(addressOf(2)) ?? {};
+  assert.deepEqual([identity, labels], [FIRST, labels.toSorted()]);
+});
+
+test('the followers hear of a displaced container only after the change of the policy that has displaced it', async () => {
+  const host = new Host();
+  await host.apply(added(1));
+  const noted = host.importer.noteDisplaced(FIRST);
+  assert.equal(host.changes.length, 1);
+  await noted;
+  assert.equal(host.changes.length, 2);
 });
