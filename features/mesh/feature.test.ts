@@ -87,7 +87,15 @@ test('the metrics have a latency only for a host that answers, and equal faults 
   assert.deepEqual(meshMetrics([]), []);
 });
 
-test('a host that has left its cluster loses the device and the key of the mesh, and another host is left alone', async (context) => {
+const IN_CLUSTER = { cluster: {}, containers: {}, hosts: {}, log: silentLog };
+
+for (const [host, inputs, isRemoved] of [
+  ['has left its cluster', {}, true],
+  ['is in a cluster without a mesh', { ...IN_CLUSTER, meshSettings: { onChange: new Listeners() } }, true],
+  ['is in a mesh', { ...IN_CLUSTER, meshSettings: { self: EU, onChange: new Listeners() } }, false],
+] as const)
+  test(`a host that ${host} ${isRemoved ? 'loses' : 'keeps'} the device and the key of the mesh`, async (context) => {
+    context.mock.method(Mesh, 'restore', async () => ({}));
   const stateDir = mkdtempSync(join(tmpdir(), 'weir-mesh-'));
   context.after(() => rmSync(stateDir, { recursive: true }));
   const deleted: number[] = [];
@@ -99,9 +107,9 @@ test('a host that has left its cluster loses the device and the key of the mesh,
   context.mock.method(Netlink, 'open', () => netlink);
   const map = { get: () => undefined, replace: () => {} };
   const object = { maps: { config: map, node: map, wireguard: map }, forget: () => {} };
-  const { restore } = await meshSubsystem.open({ config: { stateDir }, datapath: { object } } as never);
+  const { restore } = await meshSubsystem.open({ ...inputs, config: { stateDir }, datapath: { object } } as never);
   await restore?.();
   mkdirSync(join(stateDir, 'mesh'));
   await restore?.();
-  assert.deepEqual([deleted, existsSync(join(stateDir, 'mesh'))], [[7], false]);
+  assert.deepEqual([deleted, existsSync(join(stateDir, 'mesh'))], isRemoved ? [[7], false] : [[], true]);
 });

@@ -104,3 +104,18 @@ test('a new host of another cluster is greeted and dialled, and its links end wi
   await peer.remove();
   assert.deepEqual(steps, ['greet', 'noteHosts', 'beat', 'run', 'close']);
 });
+
+test('a record of a host with the same key rewrites no container', async (context) => {
+  const { peer, apply } = openPeer();
+  await apply([`${HOST}one`, HOST_RECORD], added(2));
+  const rewrite = context.mock.method(peer.importer, 'updateWhere');
+  await apply([`${HOST}one`, { ...HOST_RECORD, session: 'second' }]);
+  assert.equal(rewrite.mock.callCount(), 0);
+});
+
+test('the journal of a cluster is removed with it', async (context) => {
+  const { peer } = openPeer();
+  const removeJournal = context.mock.method(peer.records, 'removeJournal');
+  await peer.remove();
+  assert.equal(removeJournal.mock.callCount(), 1);
+});

@@ -236,3 +236,38 @@ test('an address that moves between hosts of this cluster keeps the name of its 
   site.events.onPublishing.emit();
   assert.deepEqual(set('two', 'old'), ['here']);
 });
+
+/** Connects so many clusters that each has a share of two names. Returns the function that disconnects them. */
+function crowd({ peers }: Site): () => void {
+  const names = Array.from({ length: 11_997 }, (_, at) => `other${at}`);
+  for (const name of names) peers.set(name, peers.get('us')!);
+  return () => names.forEach((name) => peers.delete(name));
+}
+
+test("each cluster's share of names, also this one's, follows the number of connected clusters", async () => {
+  const site = await Site.start();
+  const disconnect = crowd(site);
+  site.local.set('10.1.0.2', { ...own('a'), aliases: ['b', 'c'] });
+  await site.restart();
+  assert.match(site.problems(), /^eu: cluster eu has more than 2 names/);
+  await site.add('10.222.0.2', 'a', { aliases: ['b', 'c'] });
+  assert.match(site.problems(), /^us: cluster us has more than 2 names/);
+  disconnect();
+  await site.retry();
+  assert.deepEqual([site.problems(), site.resolve('c.eu.weir')], ['', ['10.1.0.2']]);
+});
+
+test('a container of this cluster on another network has no name in any group', async () => {
+  const site = await Site.start();
+  site.local.set('10.2.0.2', own('near', 'db'));
+  site.events.onPublishing.emit();
+  assert.deepEqual([...site.fake.maps.name.entries()].filter(([{ name }]) => name.includes('near')), []);
+});
+
+test("a change of one container on another host reads no other one's record", async (context) => {
+  const site = await Site.start();
+  for (const at of [2, 3]) site.others.set(`eu2/10.1.0.${at}`, own(`c${at}`));
+  const get = context.mock.method(site.others, 'get');
+  site.events.onOthers.emit('eu2/10.1.0.2');
+  assert.equal(get.mock.callCount(), 1);
+});

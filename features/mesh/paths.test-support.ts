@@ -20,6 +20,13 @@ export class FakeKernel {
   /** Why the device cannot be opened. */
   failure: string | undefined;
   ifindex = 0;
+  /** The MTUs of the routes that have one, by address. */
+  readonly routeMtus = new Map<string, number>();
+  /** How often the links were listed. */
+  linkLists = 0;
+  isClosed = false;
+  /** The addresses that have got a probe. */
+  readonly probed = new Set<string>();
   /** The MTUs in the map, by write. */
   readonly written: number[][] = [];
   /** The peers of the device, by write. */
@@ -47,11 +54,11 @@ export class FakeKernel {
     );
     mock.method(monotonicClock, 'now', () => this.now);
     mock.method(Netlink, 'open', () => ({
-      links: () => [{ index: 2, mtu: this.linkMtu }],
-      routeTo: () => ({ ifindex: 2 }),
-      close: () => {},
+      links: () => (this.linkLists++, [{ index: 2, mtu: this.linkMtu }]),
+      routeTo: (address: string) => ({ ifindex: 2, mtu: this.routeMtus.get(address) }),
+      close: () => void (this.isClosed = true),
     }));
-    mock.method(Probes.prototype, 'send', (probe: Probe) => sent.push(probe));
+    mock.method(Probes.prototype, 'send', (probe: Probe) => (this.probed.add(probe.address), sent.push(probe)));
     mock.method(Probes.prototype, 'receive', (onReply: (reply: object) => void) => {
       for (const probe of sent.splice(0))
         if (probe.size <= this.largestProbe) onReply({ ...probe, ...this.reply });

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { Probes } from '../../network/datapath/index.ts';
 import { FakeKernel } from './paths.test-support.ts';
 import { Paths } from './paths.ts';
 import { HOST_RECORD, US } from './peer.test-support.ts';
@@ -111,4 +112,39 @@ test('the paths are due after a change, a failure or five seconds, and are writt
   assert.deepEqual([await writesAfter(fail), paths.problem], [[2, 4], undefined]);
   await set();
   assert.deepEqual([kernel.ifindex, kernel.written.at(-1), kernel.peers.length], [0, [], 4]);
+});
+
+test('a change of one route among several is noticed, without a new list of the links', async (context) => {
+  const { kernel, paths, set } = await openPaths(context);
+  await set(clusterOf({ a: HOST_RECORD, b: { ...HOST_RECORD, address: '192.0.2.2' } }));
+  assert.equal(paths.hasOtherRoutes(), false);
+  kernel.routeMtus.set('192.0.2.2', 1_200);
+  assert.deepEqual([paths.hasOtherRoutes(), kernel.linkLists], [true, 1]);
+});
+
+test('a few hosts are all probed in each round, and many only in the first round after a change', async (context) => {
+  const { kernel, set, probe } = await openPaths(context);
+  const probedInRounds = async (count: number): Promise<boolean[]> => {
+    const hosts = Array.from({ length: count }, (_, at) => [`h${at}`, { ...HOST_RECORD, publicKey: `key${at}` }]);
+    await set(clusterOf(Object.fromEntries(hosts)));
+    probe(40);
+    await set(clusterOf(Object.fromEntries(hosts)));
+    return [1, 2].map(() => (kernel.probed.clear(), probe(1), kernel.probed.size === count));
+  };
+  assert.deepEqual([await probedInRounds(32), await probedInRounds(100)], [[true, true], [true, false]]);
+});
+
+test('a round of probes that finds nothing new leaves no work', async (context) => {
+  const { paths, probe } = await openPaths(context);
+  probe(20);
+  await paths.apply(true);
+  probe(1);
+  assert.equal(paths.isDue, false);
+});
+
+test('the sockets of the paths are closed with them', (context) => {
+  const kernel = new FakeKernel(context);
+  const dispose = context.mock.method(Probes.prototype, Symbol.dispose);
+  new Paths(kernel.datapath, { file: '', publicKey: 'own' }).close();
+  assert.deepEqual([dispose.mock.callCount(), kernel.isClosed], [1, true]);
 });

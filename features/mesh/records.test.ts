@@ -174,3 +174,12 @@ test('an address that two hosts have claimed stays in the catalog when one relea
     ['container/10.221.0.2', recordOf({ node: 'two', labels: ['weir:network=shop'] })],
   ]);
 });
+
+test('a host whose key or session is no text has no key', () => {
+  for (const change of [{ publicKey: [HOST_RECORD.publicKey] }, { session: 7 }])
+    assert.deepEqual(readHost('one', { ...HOST_RECORD, ...change }), { address: HOST_RECORD.address, problem: 'it has no key' });
+});
+
+test('a backend that is no object becomes null', () => {
+  assert.equal(accepted({ backend: 'web:80' }).backend, null);
+});

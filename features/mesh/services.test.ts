@@ -211,7 +211,9 @@ test('the containers of a whole cluster that is lost follow in several turns, th
   site.lost.add('us1');
   site.view.onHealth.emit();
   assert.deepEqual([site.services.isBehind, site.host.balancer.backends(WEB)?.length], [true, 2]);
-  await site.retry();
+  const retried = site.retry();
+  assert.equal(site.services.isBehind, true);
+  await retried;
   assert.deepEqual([site.services.isBehind, site.host.balancer.backends(WEB)], [false, ['10.222.0.2:80']]);
 });
 
@@ -273,4 +275,11 @@ test('an event that changes neither the health of a host nor the mesh networks w
   site.view.onHealth.emit();
   site.onNetworks.emit();
   assert.equal(set.mock.callCount(), 0);
+});
+
+test('many changes in one turn share one review of the services', async (context) => {
+  const site = await usedSite();
+  const review = context.mock.method(site.host.registry.peers, 'removeFormer');
+  await Promise.all([2, 3, 4].map((at) => site.serve(`10.222.0.${at}`, 'web:80')));
+  assert.equal(review.mock.callCount(), 1);
 });
