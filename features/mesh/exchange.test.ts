@@ -136,8 +136,13 @@ test('a caller learns that a cluster has failed, but not the details', async (co
   const [token, reason] = [await eu.token(), '10.0.0.7 does not answer'];
   let failure: Error;
   context.mock.method(Registry.prototype, 'locked', () => Promise.reject(failure));
-  for (failure of [new HostError('STORE_UNREACHABLE', reason), Object.assign(new Error(reason), { code: 'MESH_BUSY' })]) {
-    const { code, message } = messageFields((await answerTo(await call(context, eu, token), HELLO))['refusal']);
+  for (failure of [
+    new HostError('STORE_UNREACHABLE', reason),
+    Object.assign(new Error(reason), { code: 'MESH_BUSY' }),
+  ]) {
+    const { code, message } = messageFields(
+      (await answerTo(await call(context, eu, token), HELLO))['refusal'],
+    );
     assert.deepEqual([code, message], ['MESH_REFUSED', 'its agent has failed']);
   }
 });
@@ -196,7 +201,10 @@ test('fields of the wrong type count as missing', () => {
 });
 
 test('a member is the same only with the same name and range', () => {
-  for (const other of [{ name: 'eu', cidr: US }, { name: 'us', cidr: EU }])
+  for (const other of [
+    { name: 'eu', cidr: US },
+    { name: 'us', cidr: EU },
+  ])
     assert.equal(isSameMember({ name: 'eu', cidr: EU }, other), false);
 });
 
@@ -207,7 +215,10 @@ test('a caller of another version, or with a range that is not IPv4, is told why
     [{ version: 2 }, /cannot connect/],
     [{ cidr: 'fd00::/16' }, /it is not IPv4/],
   ] as const)
-    assert.match(JSON.stringify(await answerTo(await call(context, eu, token), { ...HELLO, ...change })), expected);
+    assert.match(
+      JSON.stringify(await answerTo(await call(context, eu, token), { ...HELLO, ...change })),
+      expected,
+    );
 });
 
 test('of more than 256 open connections without a handshake, the oldest is closed', async (context) => {

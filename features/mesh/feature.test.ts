@@ -96,20 +96,24 @@ for (const [host, inputs, isRemoved] of [
 ] as const)
   test(`a host that ${host} ${isRemoved ? 'loses' : 'keeps'} the device and the key of the mesh`, async (context) => {
     context.mock.method(Mesh, 'restore', async () => ({}));
-  const stateDir = mkdtempSync(join(tmpdir(), 'weir-mesh-'));
-  context.after(() => rmSync(stateDir, { recursive: true }));
-  const deleted: number[] = [];
-  const netlink = {
-    link: () => ({ index: 7 }),
-    deleteLink: (index: number) => deleted.push(index),
-    close: () => {},
-  };
-  context.mock.method(Netlink, 'open', () => netlink);
-  const map = { get: () => undefined, replace: () => {} };
-  const object = { maps: { config: map, node: map, wireguard: map }, forget: () => {} };
-  const { restore } = await meshSubsystem.open({ ...inputs, config: { stateDir }, datapath: { object } } as never);
-  await restore?.();
-  mkdirSync(join(stateDir, 'mesh'));
-  await restore?.();
-  assert.deepEqual([deleted, existsSync(join(stateDir, 'mesh'))], isRemoved ? [[7], false] : [[], true]);
-});
+    const stateDir = mkdtempSync(join(tmpdir(), 'weir-mesh-'));
+    context.after(() => rmSync(stateDir, { recursive: true }));
+    const deleted: number[] = [];
+    const netlink = {
+      link: () => ({ index: 7 }),
+      deleteLink: (index: number) => deleted.push(index),
+      close: () => {},
+    };
+    context.mock.method(Netlink, 'open', () => netlink);
+    const map = { get: () => undefined, replace: () => {} };
+    const object = { maps: { config: map, node: map, wireguard: map }, forget: () => {} };
+    const { restore } = await meshSubsystem.open({
+      ...inputs,
+      config: { stateDir },
+      datapath: { object },
+    } as never);
+    await restore?.();
+    mkdirSync(join(stateDir, 'mesh'));
+    await restore?.();
+    assert.deepEqual([deleted, existsSync(join(stateDir, 'mesh'))], isRemoved ? [[7], false] : [[], true]);
+  });

@@ -107,7 +107,7 @@ async function endAmong(
       yield { source: { address: CLIENT, port }, destination: { address } };
   }
   const datapath = sketchOf<FormerConnections['datapath']>({
-    conntrack: { flows: flows as never, sweep: async () => {} },
+    conntrack: { flows, sweep: async () => {} },
     ipcache: { services: { has: (address) => address === SERVICE } },
   });
   const isFormer = formerAddresses(FORMER.cidr, []);

@@ -25,5 +25,8 @@ test('a repair starts again if another host has changed a peer meanwhile', async
   const swap = mock.method(store, 'compareAndSwap');
   swap.mock.mockImplementationOnce(async () => false);
   await repairIndexes(store);
-  assert.deepEqual([(await store.get(`${MESH_KEYS.peers}b`))?.value, swap.mock.callCount()], [peer('b', 126), 2]);
+  assert.deepEqual(
+    [(await store.get(`${MESH_KEYS.peers}b`))?.value, swap.mock.callCount()],
+    [peer('b', 126), 2],
+  );
 });

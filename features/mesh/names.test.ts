@@ -261,7 +261,10 @@ test('a container of this cluster on another network has no name in any group', 
   const site = await Site.start();
   site.local.set('10.2.0.2', own('near', 'db'));
   site.events.onPublishing.emit();
-  assert.deepEqual([...site.fake.maps.name.entries()].filter(([{ name }]) => name.includes('near')), []);
+  assert.deepEqual(
+    [...site.fake.maps.name.entries()].filter(([{ name }]) => name.includes('near')),
+    [],
+  );
 });
 
 test("a change of one container on another host reads no other one's record", async (context) => {

@@ -58,7 +58,11 @@ export class FakeKernel {
       routeTo: (address: string) => ({ ifindex: 2, mtu: this.routeMtus.get(address) }),
       close: () => void (this.isClosed = true),
     }));
-    mock.method(Probes.prototype, 'send', (probe: Probe) => (this.probed.add(probe.address), sent.push(probe)));
+    mock.method(
+      Probes.prototype,
+      'send',
+      (probe: Probe) => (this.probed.add(probe.address), sent.push(probe)),
+    );
     mock.method(Probes.prototype, 'receive', (onReply: (reply: object) => void) => {
       for (const probe of sent.splice(0))
         if (probe.size <= this.largestProbe) onReply({ ...probe, ...this.reply });

@@ -125,13 +125,22 @@ test('a change of one route among several is noticed, without a new list of the 
 test('a few hosts are all probed in each round, and many only in the first round after a change', async (context) => {
   const { kernel, set, probe } = await openPaths(context);
   const probedInRounds = async (count: number): Promise<boolean[]> => {
-    const hosts = Array.from({ length: count }, (_, at) => [`h${at}`, { ...HOST_RECORD, publicKey: `key${at}` }]);
+    const hosts = Array.from({ length: count }, (_, at) => [
+      `h${at}`,
+      { ...HOST_RECORD, publicKey: `key${at}` },
+    ]);
     await set(clusterOf(Object.fromEntries(hosts)));
     probe(40);
     await set(clusterOf(Object.fromEntries(hosts)));
     return [1, 2].map(() => (kernel.probed.clear(), probe(1), kernel.probed.size === count));
   };
-  assert.deepEqual([await probedInRounds(32), await probedInRounds(100)], [[true, true], [true, false]]);
+  assert.deepEqual(
+    [await probedInRounds(32), await probedInRounds(100)],
+    [
+      [true, true],
+      [true, false],
+    ],
+  );
 });
 
 test('a round of probes that finds nothing new leaves no work', async (context) => {

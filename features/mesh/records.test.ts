@@ -177,7 +177,10 @@ test('an address that two hosts have claimed stays in the catalog when one relea
 
 test('a host whose key or session is no text has no key', () => {
   for (const change of [{ publicKey: [HOST_RECORD.publicKey] }, { session: 7 }])
-    assert.deepEqual(readHost('one', { ...HOST_RECORD, ...change }), { address: HOST_RECORD.address, problem: 'it has no key' });
+    assert.deepEqual(readHost('one', { ...HOST_RECORD, ...change }), {
+      address: HOST_RECORD.address,
+      problem: 'it has no key',
+    });
 });
 
 test('a backend that is no object becomes null', () => {

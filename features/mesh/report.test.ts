@@ -65,14 +65,29 @@ test('each cluster has its own state, in the order of the names, and the mesh is
 
 test('without other clusters, no host is asked', async () => {
   const questions = { others: ['two'], askIfKnown: () => Promise.reject(new Error('no answer')) };
-  const report = await meshReport({ node: 'one', peers: [], states: () => [], questions, statesQuestion: 'states' });
+  const report = await meshReport({
+    node: 'one',
+    peers: [],
+    states: () => [],
+    questions,
+    statesQuestion: 'states',
+  });
   assert.deepEqual(report, { healthy: true, clusters: [], unchecked: [] });
 });
 
 test('clusters are listed by name, and a fault names a host of theirs only if it has one', async () => {
   const states = ['us', 'asia', 'eu'].map((name) => ({ ...WELL, name, faults: [{ message: 'it is full' }] }));
   const questions = { others: [], askIfKnown: async () => undefined };
-  const { clusters } = await meshReport({ node: 'one', peers: states, states: () => states, questions, statesQuestion: 'states' });
-  assert.deepEqual(clusters.map(({ name }) => name), ['asia', 'eu', 'us']);
+  const { clusters } = await meshReport({
+    node: 'one',
+    peers: states,
+    states: () => states,
+    questions,
+    statesQuestion: 'states',
+  });
+  assert.deepEqual(
+    clusters.map(({ name }) => name),
+    ['asia', 'eu', 'us'],
+  );
   assert.deepEqual(clusters[0]?.faults, [{ from: 'one', message: 'it is full' }]);
 });

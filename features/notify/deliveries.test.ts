@@ -168,3 +168,30 @@ test('the queue is saved after a delivery and when it gets shorter, and not whil
   await pass(1);
   assert.deepEqual(changes, [false, true]);
 });
+
+test('a test ends the pause of a webhook only if that accepts it', async (context) => {
+  const receiver = await startReceiver(context);
+  const { add, pass, deliveries, queue } = openHost(context, `json ${receiver.url}`);
+  receiver.respond = (response) => response.writeHead(500).end();
+  add('kept');
+  await pass(0);
+  await deliveries.test();
+  receiver.respond = (response) => response.end();
+  await pass(0);
+  assert.equal(receiver.requests.length, 2);
+  await deliveries.test();
+  for (let round = 0; round < 2; round++) await pass(0);
+  assert.equal(queue.isEmpty, true);
+});
+
+test('a notification that waits for its turn is no problem, nor is a message that the end of the agent aborts', async (context) => {
+  const receiver = await startReceiver(context);
+  const { add, deliveries, logged } = openHost(context, `json ${receiver.url}`);
+  receiver.respond = () => {};
+  add('kept');
+  deliveries.startDue();
+  await eventually(() => assert.equal(receiver.requests.length, 1));
+  await deliveries.close();
+  await deliveries.settled();
+  assert.deepEqual([deliveries.status().state, logged], ['ok', []]);
+});

@@ -116,3 +116,12 @@ test('a password that cannot be stored changes nothing', async (context) => {
   await assert.rejects(logins.setPassword('admin', undefined), { code: 'LOGINS_UNWRITABLE' });
   assert.deepEqual(logins.list(), [login]);
 });
+
+test('the listeners hear of a logout, so that its streams end at once', async (context) => {
+  const { logins } = await openLogins(context);
+  const { login } = await logins.logIn(ADMIN, CLIENT);
+  const seen: unknown[] = [];
+  logins.onChange.add(() => void seen.push(logins.list()));
+  await logins.end(login.id);
+  assert.deepEqual(seen, [[]]);
+});

@@ -194,3 +194,12 @@ test('the counts of denials leave out audited edges, and those that were last de
   );
   assert.equal((await host.history.denials({ start: 0, end: host.now }, 10, () => true)).length, 2);
 });
+
+test('an activity covers the whole of each period that reaches into its time, and no earlier one', async (t) => {
+  const host = await new Host(t).start();
+  for (const minutes of [10, 5]) {
+    host.count({ sent: 1 });
+    await host.pass(minutes * MINUTE);
+  }
+  assert.equal((await host.history.activity('client', 60)).coverage.seconds, 5 * 60);
+});

@@ -197,3 +197,26 @@ test('an edge that was last used before the time asked for is left out, although
   await host.pass(MINUTE);
   assert.deepEqual([(await host.edges(MINUTE)).length, await host.edges(MINUTE / 2)], [1, []]);
 });
+
+test('a save joins the files of old periods', async (t) => {
+  const host = await new Host(t).start();
+  for (let minute = 0; minute < 3; minute++) {
+    host.count({ sent: 1 });
+    await host.pass(MINUTE);
+  }
+  await host.pass(DAY / 2);
+  assert.equal(readdirSync(join(host.folder, 'allowed')).length, 1);
+});
+
+test('denials are sorted by their time, and no file is read if memory has enough of them', async (t) => {
+  const host = await new Host(t).start();
+  host.drop();
+  await host.pass(MINUTE);
+  for (const destinationPort of [81, 82, 83, 82]) {
+    host.now++;
+    host.drop({ destinationPort });
+  }
+  let matched = 0;
+  const flows = await host.history.denials({ start: 0, end: host.now }, 3, () => ++matched > 0);
+  assert.deepEqual([flows.map(({ destination }) => destination.port), matched], [[81, 83, 82], 3]);
+});

@@ -159,3 +159,15 @@ test('without flows and failures, no timer writes', async (t) => {
   t.mock.timers.tick(60_000);
   assert.equal(flush.mock.callCount(), 0);
 });
+
+test('flows share one timer, and start none during a write', async (t) => {
+  const { file, add } = setUp(t);
+  const timers = t.mock.method(globalThis, 'setTimeout');
+  const written = file.flush();
+  add(1);
+  assert.equal(timers.mock.callCount(), 0);
+  await written;
+  const before = timers.mock.callCount();
+  add(10);
+  assert.ok(timers.mock.callCount() - before <= 1);
+});

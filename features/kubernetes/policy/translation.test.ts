@@ -28,14 +28,18 @@ function translate({ world, facts }: ReturnType<typeof factsOf>): Translation {
 }
 
 function expand(sections: Partial<Rule>): Rule {
-  return new Expansion('CiliumNetworkPolicy', [{ endpointSelector: {}, ...sections }], factsOf().facts).rules[0]!;
+  return new Expansion('CiliumNetworkPolicy', [{ endpointSelector: {}, ...sections }], factsOf().facts)
+    .rules[0]!;
 }
 
 test('an object is expanded again only for the facts that it uses', () => {
   const host = factsOf();
   const [translation, { world }] = [translate(host), host];
   world.servers = ['192.0.2.9'];
-  assert.deepEqual([translation.follow(new Set(['services'])), translation.retry(), world.lookups], [false, false, 1]);
+  assert.deepEqual(
+    [translation.follow(new Set(['services'])), translation.retry(), world.lookups],
+    [false, false, 1],
+  );
   assert.deepEqual([translation.follow(new Set([TOPIC])), translation.follow()], [true, false]);
 });
 
@@ -64,7 +68,10 @@ test('an item becomes only those items that have peers', () => {
 });
 
 test("only a rule that closes ingress gets the item for kubelet's probes", () => {
-  assert.deepEqual([expand({ ingress: [] }).ingress, expand({ egress: [] }).ingress], [[{ fromEntities: ['host'] }], undefined]);
+  assert.deepEqual(
+    [expand({ ingress: [] }).ingress, expand({ egress: [] }).ingress],
+    [[{ fromEntities: ['host'] }], undefined],
+  );
 });
 
 test('an item with an empty list of ports stays', () => {

@@ -6,7 +6,7 @@ import { until } from '../../../base/core/wait.test-support.ts';
 import { ERRNO, MapFullError } from '../../../base/kernel/index.ts';
 import { type Rule, usedRequestKinds } from '../../../policy/index.ts';
 import { hasNames } from './admission.ts';
-import { HOST, OTHER_HOST, type Received, type TestNode } from './node.test-support.ts';
+import { HOST, OTHER_HOST, type Pod, type Received, TestNode } from './node.test-support.ts';
 import { POLICY_KINDS } from './policies.ts';
 import { app, DB, inShop, OTHER, shop, slice, WEB, withPorts, WORLD } from './shop.test-support.ts';
 
@@ -252,4 +252,40 @@ test('identities get the labels that the selector of a later Service names', asy
   await node.set({ ciliumnetworkpolicies: [inShop('it', { endpointSelector: {}, egress })] });
   await node.set({ services: [inShop('db', { selector: { 'job-name': 'nightly' } })] });
   assert.match(named, /job-name/);
+});
+
+test('a new pod causes work only if it brings a new number of a named port, a first name, or finds new addresses', async (t) => {
+  const addresses = [HOST];
+  const named = { endpointSelector: {}, egress: [{ toFQDNs: [{ matchName: 'api.example' }] }] };
+  const node = shop({
+    hostAddresses: () => addresses,
+    declaredBy: (labels) => (labels.includes('k8s:app=named') ? [named] : []),
+  });
+  await node.set({});
+  const wake = t.mock.method(node.policies, 'wake');
+  const isWorkFor = (pod: Partial<Pod>): boolean => {
+    wake.mock.resetCalls();
+    node.addPod({ namespace: 'shop', address: '10.1.0.9', ...pod });
+    return wake.mock.callCount() > 0;
+  };
+  const ports = [8080, 80, 80].map((port) => ({ ports: { 'tcp.http': port } }));
+  const labels = ['new', 'named', 'named'].map((name) => ({ labels: { app: name } }));
+  assert.deepEqual([...ports, ...labels].map(isWorkFor), [false, true, false, false, true, false]);
+  addresses.push(WORLD);
+  assert.equal(isWorkFor({}), true);
+});
+
+test('a retry schedules an update, which posts Events and labels pods', async (t) => {
+  const node = shop();
+  await node.set({});
+  const wake = t.mock.method(node.policies, 'wake');
+  node.policies.retry();
+  assert.equal(wake.mock.callCount(), 1);
+});
+
+test('an object that is too large for one pod stays closed through a retry', async () => {
+  const node = new TestNode({ capacity: 200 });
+  await node.set({ networkpolicies: [withPorts('huge', 1000, 300)] });
+  node.policies.retry();
+  assert.match(node.policies.status().message, /huge allows nothing/);
 });

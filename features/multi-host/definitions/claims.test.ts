@@ -68,7 +68,7 @@ const NETWORKS = [
 ];
 
 test("addresses are claimed in advance only for the cluster's networks, and only when its hosts are known", async () => {
-  const claimedWith = async (isKnown: boolean): Promise<unknown[]> => {
+  const claimedWith = async (isKnown: boolean, mayGrow = true): Promise<unknown[]> => {
     const claimed: unknown[] = [];
     type Given = Parameters<typeof claimInAdvance>;
     const cluster = sketchOf<Cluster>({
@@ -81,7 +81,7 @@ test("addresses are claimed in advance only for the cluster's networks, and only
       },
     });
     const own = sketchOf<Given[1]>({ identities: {}, ipam: { list: () => ROWS } });
-    await claimInAdvance(cluster, own, sketchOf<Given[2]>({ list: () => NETWORKS, canGrow: () => true }));
+    await claimInAdvance(cluster, own, sketchOf<Given[2]>({ list: () => NETWORKS, canGrow: () => mayGrow }));
     return claimed;
   };
   assert.deepEqual(await claimedWith(false), ['identities']);
@@ -90,6 +90,7 @@ test("addresses are claimed in advance only for the cluster's networks, and only
     [SECOND, true, true, true],
     [IPV6, false, false, false],
   ]);
+  assert.deepEqual((await claimedWith(true, false))[1], [FIRST, true, false, false]);
 });
 
 test("only the slices of the cluster's networks are trimmed, and only subnets without a pool are released", async () => {

@@ -5,7 +5,7 @@ import { type Sketch, sketchOf } from '../../../base/core/sketch.test-support.ts
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
 import type { Network } from '../../../network/endpoint/index.ts';
 import { specOf } from './hosts.test-support.ts';
-import type { SharedNetwork } from './network-record.ts';
+import { COPY_LABEL, type SharedNetwork } from './network-record.ts';
 import { NetworkSubnets, type NetworkSubnetsOptions } from './subnets.ts';
 
 const [OWN, SHARED, FURTHER, IPV6] = ['10.210.1.0/24', '10.210.9.0/24', '10.210.2.0/24', 'fd00::/64'];
@@ -119,4 +119,47 @@ test('only another host that has the network without its further subnet is repor
   const spec = { ...specOf('shop', OWN), further: [FURTHER] };
   const problems = await hostWith({ others }).subnets.compare(COMMON, spec);
   assert.match(problems.join('\n'), /^behind lacks its subnet 10.210.2.0\/24: .*$/);
+});
+
+test('a network adopts no subnet while one of its own is in use, whatever other subnets are unused', async () => {
+  const rows = [
+    { cidr: OWN, allocated: 1 },
+    { cidr: IPV6, allocated: 2 },
+  ];
+  const { subnets } = hostWith({ network: { pools: [OWN, IPV6] }, ipam: { list: () => rows } });
+  assert.equal(await subnets.adopt('n', specWith({ Subnet: SHARED }, { Subnet: 'fd09::/64' })), false);
+});
+
+test("a record has Docker's settings, and is fixed only if its creator's user has chosen the IPv4 subnet", () => {
+  const spec = specWith({ Subnet: OWN, Gateway: '10.210.1.9' });
+  const recordOn = (pools: string[], automatic: string, Labels = {}): SharedNetwork =>
+    hostWith({ network: { pools }, ipam: { isAutomatic: (subnet) => subnet === automatic } }).subnets.record(
+      'n',
+      { ...spec, Labels },
+    );
+  assert.deepEqual(recordOn([OWN], OWN), { ...spec, Labels: {}, origin: 'n' });
+  const records = [
+    recordOn([IPV6, OWN], IPV6),
+    recordOn([IPV6], ''),
+    recordOn([OWN], '', { [COPY_LABEL]: 'true' }),
+  ];
+  assert.deepEqual(
+    records.map(({ isFixed }) => isFixed),
+    [true, undefined, undefined],
+  );
+});
+
+test('a network that agrees with its record needs neither the shared store nor a further subnet', async ({
+  mock,
+}) => {
+  const { subnets, shared, steps } = hostWith({ network: { pools: [OWN, FURTHER] } });
+  const get = mock.method(shared, 'get');
+  assert.deepEqual(await subnets.compare(COMMON, { ...specOf('shop', OWN), further: [FURTHER] }), []);
+  assert.deepEqual([get.mock.callCount(), steps], [0, []]);
+});
+
+test('a record that shares only one of its subnets with a network is that of another network', async () => {
+  const { subnets, steps } = hostWith();
+  await subnets.compare(COMMON, { ...specWith({ Subnet: OWN }, { Subnet: IPV6 }), further: [FURTHER] });
+  assert.deepEqual(steps, []);
 });

@@ -62,7 +62,10 @@ test('wireguard-go is started only if the kernel has no WireGuard, and is asked 
 
 test('a device that is gone after the start of wireguard-go is an error', async (context) => {
   programs(context);
-  await assert.rejects(openDevice(kernel(NO_MODULE), { attach: () => assert.fail('it has attached a program') }, 'wg0'), /device wg0 is missing/);
+  await assert.rejects(
+    openDevice(kernel(NO_MODULE), { attach: () => assert.fail('it has attached a program') }, 'wg0'),
+    /device wg0 is missing/,
+  );
 });
 
 test('a missing program is reported with its package', async (context) => {
