@@ -55,3 +55,42 @@ test('the rules of a bridge survive a restart, and a bridge of the same name can
   assert.deepEqual(networks.policyOf('shop'), bridge.policy);
   await assert.rejects(networks.addBridge({ ...bridge, id: 'c', policy: { egress: 'none' } }), /other rules/);
 });
+
+const SHOP = { id: 'b', name: 'shop', internal: false, pools: [], policy: { egress: 'world' } };
+
+test('a bridge is added once, beside one of its name with the same rules and others with any', async () => {
+  const { networks } = fakeHost();
+  await networks.addBridge(SHOP);
+  const first = structuredClone(networks.bridges());
+  await networks.addBridge(SHOP);
+  assert.deepEqual(networks.bridges(), first);
+  await networks.addBridge({ ...SHOP, id: 'c' });
+  await networks.addBridge({ ...SHOP, id: 'd', name: 'other', policy: { egress: 'none' } });
+  assert.equal(networks.bridges().length, 3);
+});
+
+test('a bridge that is removed, or could not be stored, is unknown before and after a restart', async () => {
+  const host = fakeHost();
+  await host.networks.addBridge(SHOP);
+  await host.networks.removeBridge(SHOP.id);
+  host.records.failing = true;
+  await assert.rejects(host.networks.addBridge({ ...SHOP, id: 'c' }), /disk full/);
+  assert.deepEqual([host.networks.bridges(), (await restarted(host)).networks.bridges()], [[], []]);
+});
+
+test("a port of a bridge is closed to the world only while all of its container's networks are internal", async () => {
+  const host = await appHost();
+  await host.networks.addBridge({ id: 'b1', name: 'b1', internal: true, pools: [] });
+  await joinBridge(host, 1);
+  assert.equal(host.datapath.owners.get('web-b1')?.noWorld, true);
+  await host.run('web-app', 'n-app', '10.210.0.5', '/ns/web');
+  assert.equal(host.datapath.owners.get('web-b1')?.noWorld, false);
+});
+
+test('an endpoint on a bridge shows its port, and weir does not change its routes', async (context) => {
+  const host = fakeHost();
+  const useLocalMtu = context.mock.method(host.routing, 'useLocalMtu');
+  await joinBridge(host, 1);
+  host.endpoints.completeRoutes();
+  assert.deepEqual([host.endpoints.list()[0]?.port?.name, useLocalMtu.mock.callCount()], ['veth1', 0]);
+});

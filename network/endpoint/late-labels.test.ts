@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { appHost, fakeHost } from './host.test-support.ts';
+import { appHost, containerOf, fakeHost } from './host.test-support.ts';
 
 describe('a container whose labels are unknown during Join', () => {
   test('gets the identity init within the time limit, and its own identity later', async () => {
@@ -60,4 +60,27 @@ describe('a container whose labels are unknown during Join', () => {
     assert.deepEqual(host.endpoints.list(), []);
     assert.deepEqual([...host.identities.held.keys()], []);
   });
+});
+
+test('an endpoint is listed as incomplete until its container is known, and listeners then learn its ID', async () => {
+  const host = await appHost();
+  const known: string[] = [];
+  host.endpoints.onContainer.add(({ networkId }, id) => void known.push(`${networkId} ${id}`));
+  await host.run('web-app', 'n-app', '10.210.0.2', '/ns/web');
+  await host.run('late', 'n-db', '10.210.0.3', '/ns/late');
+  const incomplete = (): string[] => host.endpoints.incomplete().map(({ key }) => key);
+  assert.deepEqual([incomplete(), known], [['late'], ['n-app id-of-web']]);
+  await host.endpoints.resolve('late', { networkName: 'db', container: containerOf('late') });
+  assert.deepEqual([incomplete(), known.at(-1)], [[], 'n-db id-of-late']);
+});
+
+test('the container that one endpoint learns late also becomes that of the others in its sandbox', async () => {
+  const host = await appHost();
+  await host.run('first', 'n-app', '10.210.0.2', '/ns/late');
+  await host.run('second', 'n-db', '10.210.0.3', '/ns/late');
+  await host.endpoints.resolve('second', { networkName: 'db', container: containerOf('late') });
+  assert.deepEqual(
+    host.endpoints.ofContainer('id-of-late').map(({ key, state }) => `${key} ${state}`),
+    ['first ready', 'second ready'],
+  );
 });

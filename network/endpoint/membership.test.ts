@@ -99,3 +99,9 @@ test('services do not get the labels of tasks, so that no selector makes one a b
   await services.leave('task');
   assert.deepEqual([...list.members.keys()], ['web']);
 });
+
+test("a container on one of Docker's bridges joins no service", async () => {
+  const list = new FakeMembership();
+  await withoutTasks(list).join(memberOf({ isBridged: true }));
+  assert.equal(list.members.size, 0);
+});

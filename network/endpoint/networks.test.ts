@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fakeHost } from './host.test-support.ts';
-import { Networks } from './networks.ts';
+import { namesNetwork, Networks, usedSubnets } from './networks.ts';
 
 test('each network has its own network group, starting at 2; networks with isolation=none share group 1', async () => {
   const host = fakeHost();
@@ -109,4 +109,29 @@ test('the error for an unknown network contains its id', () => {
     code: 'NETWORK_UNKNOWN',
     message: /0123456789ab /,
   });
+});
+
+test("the cluster's subnets replace the stand-ins of a network durably, and listeners learn of each change", async () => {
+  const host = fakeHost();
+  let changes = 0;
+  host.networks.onChange.add(() => void changes++);
+  await host.network('a', {}, { pool: '10.210.1.0/24', pool6: 'fd00::/64' });
+  assert.equal(changes, 1);
+  await host.networks.adopt('a', { subnets: ['10.64.0.0/24'], standIns: ['10.210.1.0/24'] });
+  assert.equal(changes, 2);
+  const again = new Networks({ records: host.records, now: () => 0 });
+  await again.load();
+  assert.deepEqual(
+    [undefined, 4, 6].map((family) => usedSubnets(again.get('a'), family)),
+    [['fd00::/64', '10.64.0.0/24'], ['10.64.0.0/24'], ['fd00::/64']],
+  );
+});
+
+test('a network is named by its name, or by at least twelve characters of its ID', () => {
+  const network = { id: '0123456789abcdef', name: 'shop' };
+  const texts = ['shop', '0123456789ab', network.id, '0123456789a', 'ba9876543210'];
+  assert.deepEqual(
+    texts.filter((text) => namesNetwork(text, network)),
+    texts.slice(0, 3),
+  );
 });

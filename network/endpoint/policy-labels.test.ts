@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '../../base/core/index.ts';
-import type { Rule } from '../../policy/index.ts';
+import { Presets, type Rule } from '../../policy/index.ts';
 import { memberOf } from './host.test-support.ts';
 import { PolicyLabels } from './policy-labels.ts';
 
@@ -110,4 +110,29 @@ test('a check ahead of a start or of a network refuses a wrong rule, and one tha
     await assert.rejects(check('db:99999'), { code: 'POLICY_LABEL_INVALID' });
     await assert.rejects(check('api:80 GET /'), /no proxy/);
   }
+});
+
+test('a check ahead reads the files of presets again only for rules that name a preset', async (context) => {
+  const refresh = context.mock.fn(() => Promise.reject(new Error('reads the presets')));
+  const labels = new PolicyLabels(
+    { policyLabels: 'on', cloudMetadata: 'deny', presets: { current: new Presets([]), refresh } },
+    { findAny: () => undefined, policyOf: () => ({}) },
+    silentLog,
+  );
+  for (const check of [
+    (egress: string) => labels.checkAhead(memberOf({ labels: { 'weir.egress': egress } })),
+    (egress: string) => labels.checkOptions('shop', { egress }),
+  ]) {
+    await check('db:5432');
+    await assert.rejects(check('@npm'), /reads the presets/);
+  }
+});
+
+test('a check ahead accepts a wrong rule while rules in labels are off', async () => {
+  const labels = new PolicyLabels(
+    { policyLabels: 'off', cloudMetadata: 'allow' },
+    { findAny: () => undefined, policyOf: () => ({}) },
+    silentLog,
+  );
+  assert.deepEqual(await labels.checkAhead(memberOf({ labels: { 'weir.egress': 'db:99999' } })), []);
 });

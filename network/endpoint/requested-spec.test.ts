@@ -23,3 +23,13 @@ test('a network fulfils a request that has its options and names no other addres
   ])
     assert.ok(!fulfils(existing, spec(other)), JSON.stringify(other));
 });
+
+test("only the options that Docker adds by itself are ignored, and a request may name some of a network's subnets", () => {
+  const spec = (options: Record<string, string>) => requestedSpec({ name: 'shop', options }, 'weir');
+  const dual = (...subnets: string[]) => requestedSpec({ name: 'shop', ipv6: true, subnets }, 'weir');
+  const fulfilsPlain = (key: string, value: string): boolean => fulfils(spec({ [key]: value }), spec({}));
+  assert.equal(fulfilsPlain('com.docker.network.enable_ipv6', 'false'), true);
+  assert.equal(fulfilsPlain('com.docker.network.enable_ipv4', 'false'), false);
+  assert.equal(fulfilsPlain('weir.audit', 'true'), false);
+  assert.ok(fulfils(dual('10.1.0.0/24', 'fd00::/64'), dual('fd00::/64')));
+});

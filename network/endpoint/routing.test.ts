@@ -1,8 +1,9 @@
 /** The routes that containers get with Join, and their changes while the containers run. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { silentLog } from '../../base/core/index.ts';
 import type { SandboxRouting } from './contract.ts';
-import { containerOf, fakeHost } from './host.test-support.ts';
+import { appHost, containerOf, fakeHost } from './host.test-support.ts';
 
 type Step = keyof SandboxRouting;
 
@@ -306,4 +307,52 @@ test('a later network with an on-link subnet leaves the routes to the network of
   assert.deepEqual(routing.take()['web']?.set, [
     { address: '10.9.0.2', gateway: '169.254.1.1', destinations: ['10.9.0.0/29'] },
   ]);
+});
+
+test('a container needs no route to a gateway that a route to a further subnet covers', async () => {
+  const { host } = await setUp();
+  const { routing } = await host.run('e', 'app', '10.0.4.2', 'web');
+  assert.deepEqual(routing, [
+    { gateway: '10.0.0.1', routes: { address: '10.0.4.2', destinations: ['10.0.0.0/24'] } },
+  ]);
+});
+
+test('routes through a gateway do not wait for an interface, but an on-link route beside them does', async () => {
+  const { endpoints, join, routing } = await setUp();
+  await join('web', 'old', { configured: ['old', 'bridge'] });
+  routing.hasInterfaces = false;
+  await join('web', 'app');
+  assert.equal(await endpoints.retryRoutes(), true);
+  await endpoints.addSubnets('app', [FURTHER]);
+  assert.equal(await endpoints.retryRoutes(), false);
+});
+
+test('a retry is requested when routes become due and when that container has started, until it leaves', async () => {
+  const { endpoints, join, routing } = await setUp();
+  let requests = 0;
+  endpoints.onRoutesDue.add(() => void requests++);
+  await join('web', 'app');
+  await join('other', 'db');
+  routing.hasInterfaces = false;
+  await endpoints.addSubnets('app', [FURTHER]);
+  await endpoints.retryRoutes();
+  endpoints.started('id-of-other');
+  assert.equal(requests, 1);
+  endpoints.started('id-of-web');
+  assert.equal(requests, 2);
+  await endpoints.leave('web-app');
+  assert.equal(await endpoints.retryRoutes(), true);
+});
+
+test('a failure to set routes is logged once, however often it is repeated', async () => {
+  const [routing, warnings] = [new Recorder(), [] as unknown[]];
+  const log = { ...silentLog, warn: (_: string, facts: unknown) => void warnings.push(facts) };
+  const host = await appHost({}, undefined, { routing, log });
+  await host.run('web-app', 'n-app', '10.210.0.2', 'web');
+  routing.failing = 'set';
+  await host.endpoints.addSubnets('n-app', [FURTHER]);
+  await host.endpoints.retryRoutes();
+  routing.failing = undefined;
+  await host.endpoints.retryRoutes();
+  assert.deepEqual(warnings, [{ container: 'web', reason: 'set fails' }]);
 });

@@ -72,3 +72,9 @@ test('a mistake in weir.sources keeps a container from starting, but a running o
   await running.membership.join(member);
   assert.deepEqual([starting.members.size, running.members.size, running.claimed.size], [0, 1, 0]);
 });
+
+test("a container claims no sources on one of Docker's bridges", async () => {
+  const { claimed, membership, members } = await setUp(false);
+  await membership.join(memberOf({ isBridged: true, labels: { 'weir.sources': '10.210.0.100' } }));
+  assert.deepEqual([claimed.size, members.size], [0, 1]);
+});

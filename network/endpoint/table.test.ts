@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fakeHost, type FakeHost } from './host.test-support.ts';
-import { EndpointTable } from './table.ts';
+import { containerOf, fakeHost, type FakeHost, joinBridge } from './host.test-support.ts';
+import { BRIDGED_PREFIX, EndpointTable } from './table.ts';
 
 function run(host: FakeHost, number: number): Promise<unknown> {
   host.runtime.addEndpoint(`e${number}`, 'app', `c${number}`, {});
@@ -83,4 +83,52 @@ test('endpoints are found by a label of their present container', async () => {
   table.setContainer(first, { ...container, labels: {} });
   await table.forget(second);
   assert.deepEqual(table.withLabel('wanted'), []);
+});
+
+test('an endpoint counts as without container until it has one or is removed, also after a restart', async () => {
+  const { records } = fakeHost();
+  const [table, restored] = [1, 2].map(() => new EndpointTable({ records, now: () => 0 }));
+  assert.ok(table && restored);
+  const [known, waiting, removed] = ['1', '2', '3'].map((endpointId) =>
+    table.add({ endpointId, networkId: 'n', addresses: { ipv4: `10.210.0.${endpointId}` } }),
+  );
+  assert.ok(known && waiting && removed);
+  table.setContainer(known, { id: 'c', name: 'c', labels: { wanted: '' }, networks: [] });
+  for (const endpoint of table.all()) await table.persist(endpoint);
+  await table.forget(removed);
+  assert.deepEqual(restored.withLabel('wanted'), []);
+  for (const _ of [1, 2]) await restored.load();
+  for (const each of [table, restored]) {
+    const found = [each.withoutContainer(), each.withLabel('wanted'), [each.withAddress('10.210.0.2')]];
+    assert.deepEqual(
+      found.map((all) => all.map((endpoint) => endpoint?.key)),
+      [['2'], ['1'], ['2']],
+    );
+  }
+});
+
+test('the record of an endpoint on a bridge is kept where earlier versions do not read it', async () => {
+  const host = fakeHost();
+  await joinBridge(host, 1);
+  assert.deepEqual(await host.records.list('endpoints/'), []);
+  assert.equal((await host.records.list(BRIDGED_PREFIX)).length, 1);
+});
+
+test('only endpoints with ports in another sandbox of the container block an endpoint that has none yet', () => {
+  const table = new EndpointTable({ records: fakeHost().records, now: () => 0 });
+  const [former, , present, unknown] = ['old', 'old', 'new', ''].map((sandbox, at) => {
+    const endpoint = table.add({
+      endpointId: `${at}`,
+      networkId: 'n',
+      addresses: { ipv4: `10.210.0.${at}` },
+    });
+    table.setSandbox(endpoint, sandbox);
+    if (sandbox) table.setContainer(endpoint, containerOf('web'));
+    return endpoint;
+  });
+  assert.ok(former && present && unknown);
+  former.ports = [{ id: 1, protocol: 'tcp', hostAddress: '0.0.0.0', hostPort: 80, address: '', port: 80 }];
+  assert.deepEqual([table.formerPublishers(present), table.formerPublishers(unknown)], [[former], []]);
+  present.ports = former.ports;
+  assert.deepEqual(table.formerPublishers(present), []);
 });
