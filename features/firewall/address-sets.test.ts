@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
+import { createHash, type Hash } from 'node:crypto';
 import { test } from 'node:test';
 import { entriesOf } from '../block/host.test-support.ts';
-import { kernelSet, setMembership } from './address-sets.ts';
+import { kernelSet, prepareDigest, setMembership } from './address-sets.ts';
 
 const OFFICE = entriesOf('10.0.0.0/8', '10.0.0.5', '11.0.0.0/8', '13.0.0.1', '255.0.0.0/8', '2001:db8::/32');
 
@@ -44,4 +45,17 @@ test('the name of a set in the kernel follows from its addresses', () => {
     (each) => kernelSet('a', entriesOf(each), 4).name,
   );
   assert.deepEqual([one === same, one === other], [true, false]);
+});
+
+test('a set without IPv4 addresses has no bounds of that family', () => {
+  assert.deepEqual([...(kernelSet('a', entriesOf('2001:db8::1'), 4).bounds?.() ?? [])], []);
+});
+
+test('a version of a set is hashed once, in advance or at its first use, and has the same name either way', async (context) => {
+  const [prepared, unprepared] = [entriesOf('10.0.0.1'), entriesOf('10.0.0.1')];
+  const digest = context.mock.method(Object.getPrototypeOf(createHash('sha256')) as Hash, 'digest');
+  for (const _ of [1, 2]) await prepareDigest(prepared);
+  assert.equal(digest.mock.callCount(), 1);
+  const names = [prepared, unprepared, unprepared].map((entries) => kernelSet('a', entries, 4).name);
+  assert.deepEqual([new Set(names).size, digest.mock.callCount()], [1, 2]);
 });

@@ -2,13 +2,20 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { Listeners, silentLog, type TaskOptions } from '../../base/core/index.ts';
+import { ManualSupervisor, openSubsystem } from '../../network/subsystems/node.test-support.ts';
 import type { Rule } from '../../policy/index.ts';
 import { entriesOf } from '../block/host.test-support.ts';
-import { firewallCommandsSubsystem, hostFirewallSubsystem, stampsSubsystem } from './feature.ts';
+import {
+  firewallCommandsSubsystem,
+  firewallFeature,
+  hostFirewallSubsystem,
+  stampsSubsystem,
+} from './feature.ts';
 import { FirewallTable } from './firewall-table.ts';
 import { Host, MASQUERADE_PORTS, ruleOf } from './firewall.test-support.ts';
 import { HostFirewall } from './host-firewall.ts';
 import { Lockout } from './lockout-checks.ts';
+import { OffloadedConnections } from './offloaded-connections.ts';
 
 const OFFICE = ruleOf('@office:22');
 
@@ -175,4 +182,24 @@ test('a change of the policy or the membership is checked for a lock-out, and up
   const steps = noteCalls(context, hostFirewall, ['prepareRules', 'settle']);
   for (const event of [policy.onPrepare, policy.onApplied]) event.emit();
   assert.deepEqual(steps, ['prepareRules', 'settle']);
+});
+
+test('connections in flowtables are checked from the first rule `flow add` on, and after each change of the firewall', async () => {
+  const offloading = firewallFeature.subsystems.find(({ name }) => name === 'host firewall for flowtables')!;
+  const [onChains, onChanged] = [new Listeners<[object[]]>(), new Listeners()];
+  const [plain, supervisor] = [{ rules: [{}] }, new ManualSupervisor()];
+  const subsystem = await openSubsystem(offloading, {
+    ...{ supervisor, hostFirewall: { onChanged } },
+    datapath: { hostRouting: { onChains, update: () => ({ chains: [plain] }) } },
+  });
+  const [offloaded] = subsystem.comparisons ?? [];
+  assert.ok(offloaded instanceof OffloadedConnections);
+  await subsystem.serve?.();
+  assert.equal(offloaded.hasFlowtable, false);
+  onChains.emit([plain, { rules: [{}, { offloads: true }] }]);
+  onChains.emit([plain]);
+  onChanged.emit();
+  assert.deepEqual([offloaded.hasFlowtable, supervisor.wakeUps], [true, 1]);
+  await subsystem.close?.();
+  assert.equal(supervisor.tasks.size, 0);
 });

@@ -334,3 +334,27 @@ test('if the kernel keeps refusing the UDP clients, the change still ends, and t
   assert.deepEqual(savedRules(host), [WEB]);
   assert.match(statusOf(firewall), /^warning: .*still recording the present UDP clients/);
 });
+
+test('other addresses, ports or kinds of client give another stamp, so that open connections are decided again', async (context) => {
+  const stampOf = async (list: string, ...clusterHosts: string[]): Promise<string> =>
+    String((await Object.assign(new Host(context), { clusterHosts }).start([ruleOf(list)])).stamp);
+  const stamps = await Promise.all([
+    stampOf('20.0.0.1:80', '192.0.2.8'),
+    stampOf('20.0.0.1:80', '192.0.2.9'),
+    stampOf('20.0.0.2:80', '192.0.2.8'),
+    stampOf('20.0.0.1:80/udp', '192.0.2.8'),
+  ]);
+  assert.equal(new Set(stamps).size, stamps.length);
+  assert.equal(await stampOf('20.0.0.1:80', '192.0.2.8'), stamps[0]);
+});
+
+test('a start takes over the table of the saved rules, and removes what a crash has left of their file', async (context) => {
+  const host = new Host(context);
+  const resume = context.mock.method(host.table, 'resume');
+  const leftOver = `${fileOf(host)}.1-1.tmp`;
+  writeFileSync(leftOver, '');
+  await (await host.start([WEB])).close();
+  assert.deepEqual([resume.mock.callCount(), existsSync(leftOver)], [0, false]);
+  host.open();
+  assert.deepEqual(resume.mock.calls[0]?.arguments, [host.table.content]);
+});
