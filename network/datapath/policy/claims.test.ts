@@ -42,3 +42,11 @@ test('the claims of an earlier process stay in force until the commit', () => {
   next.commit();
   assert.deepEqual(entries(), ['7 fd09::/96 0']);
 });
+
+test('the removal of a container without claims does not touch the map', (t) => {
+  const { claim, claims } = setUp();
+  claims.set('router', 5, [ROUTED]);
+  const replace = t.mock.method(claim, 'replace');
+  claims.remove('web');
+  assert.equal(replace.mock.callCount(), 0);
+});

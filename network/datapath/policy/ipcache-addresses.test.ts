@@ -151,3 +151,21 @@ test('listeners learn only of updates of the addresses that they follow', () => 
   for (const sources of [{ host: [] }, { cluster: [] }, { nodes: [] }]) ipcache.update(sources);
   assert.deepEqual(events, ['host', 'nodes']);
 });
+
+test('a service that is removed and added again is in the map again', () => {
+  const { ipcache, at } = setUp();
+  ipcache.addService('10.210.0.254');
+  ipcache.remove('10.210.0.254');
+  ipcache.addService('10.210.0.254');
+  assert.equal(at('10.210.0.254/32')?.flags, SERVICE);
+});
+
+test('the removal of a service or of an unknown name does not compute all entries again', (t) => {
+  const { ipcache } = setUp();
+  ipcache.update({ host: ['192.0.2.1'], nodes: [{ address: '192.0.2.2', host: '192.0.2.2' }] });
+  ipcache.addService('10.210.0.254');
+  const update = t.mock.method(ipcache, 'update');
+  ipcache.remove('10.210.0.254');
+  ipcache.removeNamed(['198.51.100.1']);
+  assert.equal(update.mock.callCount(), 0);
+});

@@ -110,3 +110,13 @@ test('the sets that a client and a server have for each other are paired on thei
   assert.deepEqual(pairs(false), ['0+2', '0+3', '1+0', '1+2']);
   assert.deepEqual(pairs(true), ['0+2', '0+3', '1+0', '1+2', '1+3']);
 });
+
+test('listeners are not called for a set that was not released, nor twice for one change', () => {
+  const { requests, replace } = setUp();
+  replace(0, { [WEB]: [entry(PEER, '/1')] });
+  let calls = 0;
+  requests.onChanged.add(() => void calls++);
+  for (const _ of [1, 2]) requests.announce(() => true);
+  requests.forget(1);
+  assert.equal(calls, 1);
+});
