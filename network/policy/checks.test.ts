@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
-import { DeclaredRules } from '../../policy/index.ts';
+import { DeclaredRules, type Rule } from '../../policy/index.ts';
 import { MEANING } from './corrections.ts';
 import { fileOf, Host, namesOf, rulesOf } from './host.test-support.ts';
 import { PolicyRepository } from './repository.ts';
@@ -74,4 +74,59 @@ test('a client that waits for a revision gets its answer with the change, not at
   const answer = host.policy.wait(2, 3_600_000, waiting.signal);
   await host.add('a');
   assert.deepEqual(await Promise.race([answer, new Promise(setImmediate)]), { revision: 2, reached: true });
+});
+
+test('what a change requires is checked even if it is forced', async () => {
+  const host = await Host.start();
+  host.policy.onRequire.add(async (_, after) => assert.fail(`cannot have ${namesOf(after)}`));
+  await assert.rejects(host.add('a', undefined, { force: true }), { message: 'cannot have a' });
+  assert.equal(host.policy.revision, 1);
+});
+
+test('a replacement of rules asks the host to accept only those that are new', async () => {
+  const accepted: string[] = [];
+  const target = {
+    apply() {},
+    check() {},
+    accept: (rules: readonly Rule[]) => void accepted.push(namesOf(rules)),
+  };
+  const policy = new PolicyRepository({ records: memoryStore(), target });
+  await policy.replace(() => rulesOf('a'), {});
+  await policy.replace(() => rulesOf('a', 'b'), {});
+  assert.deepEqual(accepted, ['a', 'b']);
+});
+
+test('a new revision counts as made here, and its confirmation or the revision of another host does not', async () => {
+  const shared = memoryStore();
+  const [single, one, two] = [await Host.start(), await Host.start(shared), await Host.start(shared)];
+  await single.add('a', 60);
+  assert.equal(single.policy.isMadeHere, true);
+  await single.rollback.confirm();
+  await one.add('a');
+  await two.policy.catchUp();
+  assert.deepEqual([single.policy.isMadeHere, two.policy.isMadeHere], [false, false]);
+});
+
+test("listeners prepare the cluster's rules before these are applied", async () => {
+  const host = await Host.start(memoryStore());
+  await host.policy.catchUp();
+  const steps: string[] = [];
+  host.policy.onPrepare.add(async (rules) => {
+    await new Promise(setImmediate);
+    steps.push(`"${namesOf(rules)}" after "${host.names}"`);
+  });
+  await host.add('a');
+  assert.equal(steps[0], '"a" after ""');
+});
+
+test('what a check holds is released before a change is repeated after that of another host', async () => {
+  const shared = memoryStore();
+  const [one, two] = [await Host.start(shared), await Host.start(shared)];
+  const steps: string[] = [];
+  one.policy.onCheck.add(async (_before, _after, held) => {
+    held.use({ [Symbol.dispose]: () => void steps.push('release') });
+    if (steps.push('hold') === 1) await two.add('b');
+  });
+  await one.add('a');
+  assert.deepEqual([steps, one.names], [['hold', 'release', 'hold', 'release'], 'b a']);
 });
