@@ -230,3 +230,21 @@ test('a start that fails turns the rules off again, unless they were chosen befo
     assert.deepEqual([bridges.isOn, isChosen(world.config)], [false, wasChosen]);
   }
 });
+
+test('the status warns if the queries of new containers are not held back', async (context) => {
+  const { bridges, world } = await resumed(context);
+  context.mock.method(Gate.prototype, 'write', function (this: Gate) {
+    this.queryFailure = 'no BTF';
+  });
+  await world.task?.run(new AbortController().signal, () => {});
+  assert.equal(bridges.status()?.state, 'warning');
+  assert.match(bridges.status()?.message ?? '', /can send DNS queries before its rules hold.*\(no BTF\)$/);
+});
+
+test('turning the rules on again checks nothing and starts nothing anew', async (context) => {
+  const { bridges, steps } = await resumed(context);
+  steps();
+  await bridges.turn(true);
+  await bridges.resume();
+  assert.equal(steps(), '');
+});

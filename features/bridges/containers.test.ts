@@ -203,3 +203,36 @@ test('a new agent leaves admitted ports alone, and connects the others', async (
   agent.containers = new BridgedContainers(world.sources());
   assert.deepEqual(await update([endpointAt(3)]), CONNECTED);
 });
+
+test('a bridge with IPv6 alone becomes a network without a gateway of IPv4', async (context) => {
+  const { world, update } = setUp(context);
+  const bridge = { ...BRIDGE, prefixes: ['fd00::1/64'] };
+  await update([endpointAt(3, { bridge, addresses: { ipv6: 'fd00::3' } })], [bridge]);
+  assert.deepEqual(world.bridges.get(BRIDGE.id), {
+    ...{ id: BRIDGE.id, name: 'shop', internal: false, policy: {}, ignored: [] },
+    ...{ pools: ['fd00::/64'], gateway6: 'fd00::1' },
+  });
+});
+
+test('a container whose port vanishes while it joins is not reported as refused', async (context) => {
+  const { world, agent, update } = setUp(context);
+  context.mock.method(BridgePorts.prototype, 'admit', async () => {
+    world.links.delete(3);
+    throw new Error('no such device');
+  });
+  await update([endpointAt(3)]);
+  assert.deepEqual([agent.containers.waiting[0]?.refusal, world.endpoints.size], [undefined, 0]);
+});
+
+test('a port that is admitted keeps its endpoint if another port of its container fails', async (context) => {
+  const { world, agent, update } = setUp(context);
+  world.addPort(4, { master: 2 });
+  context.mock.method(BridgePorts.prototype, 'admit', async ({ ifindex }: BridgePort) =>
+    assert.ok(ifindex === 3, 'no programs'),
+  );
+  await update([endpointAt(3), endpointAt(4, { bridge: STRICT, sandbox: 'sandbox-3' })], [BRIDGE, STRICT]);
+  assert.deepEqual(
+    [[...world.endpoints.keys()], agent.containers.waiting.map(({ refusal }) => refusal?.reason)],
+    [['endpoint-3'], ['no programs']],
+  );
+});

@@ -14,6 +14,7 @@ function previewer(context: TestContext) {
     labels: {} as Record<string, string>,
     options: {} as Record<string, string>,
     rules: [] as Rule[],
+    imageRules: {},
     config: { labels: '', policyLabels: 'on' } as object,
     mode: 'default' as 'default' | 'always',
   };
@@ -24,8 +25,8 @@ function previewer(context: TestContext) {
     ],
   }));
   const preview = async () => {
-    const { labels, rules, config, mode } = world;
-    const container = { id: 'container-3', name: 'web3', labels, networks: ['shop'] };
+    const { labels, imageRules, rules, config, mode } = world;
+    const container = { id: 'container-3', name: 'web3', labels, imageRules, networks: ['shop'] };
     const found = await previewContainers(
       sketchOf<PreviewSources>({
         config,
@@ -77,4 +78,32 @@ test('the preview names the imported rules that select a container, and warns of
     ] as Rule[];
     assert.deepEqual(await preview(), { texts: ['imported rule 2'], mayReset });
   }
+});
+
+test('the preview names the rules of weir protect only if they deny something', async (context) => {
+  const { world, preview } = previewer(context);
+  const learning = {
+    ...{ endpointSelector: {}, ingress: [{ toPorts: [PORTS] }], egress: [{ toPorts: [PORTS] }] },
+    enableDefaultDeny: { ingress: false, egress: false },
+  };
+  const protect = { ...learning, labels: ['weir:protect=shop/web'] };
+  for (const [rule, texts] of [
+    [protect, []],
+    [learning, ['imported rule 1']],
+    [{ ...protect, enableDefaultDeny: { ingress: true, egress: false } }, ['rules of weir protect']],
+    [{ ...protect, enableDefaultDeny: { ingress: false, egress: true } }, ['rules of weir protect']],
+    [{ ...protect, egressDeny: [{ toEntities: ['world'] }] }, ['rules of weir protect']],
+  ] as [object, string[]][]) {
+    world.rules = [rule] as Rule[];
+    assert.deepEqual(await preview(), { texts, mayReset: false });
+  }
+});
+
+test("the preview names the rules of a container's image unless rules in labels are off, and other labels always", async (context) => {
+  const { world, preview } = previewer(context);
+  Object.assign(world, { labels: { 'weir.localhost': '5432' }, imageRules: { egress: 'none' } });
+  const texts = ['label weir.localhost=5432', 'label of its image weir.egress=none'];
+  assert.deepEqual(await preview(), { texts, mayReset: false });
+  world.config = { labels: '', policyLabels: 'off' };
+  assert.deepEqual(await preview(), { texts: texts.slice(0, 1), mayReset: false });
 });

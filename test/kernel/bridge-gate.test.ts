@@ -1,22 +1,40 @@
 /** The gate on a real bridge, and what the commands do with it while no agent runs. */
 // past the index: only the commands and the boot use these parts of the feature
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { createSocket, type Socket } from 'node:dgram';
-import { on } from 'node:events';
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { after, test } from 'node:test';
+import { on, once } from 'node:events';
 import {
+  closeSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { basename } from 'node:path';
+import { after, test } from 'node:test';
+import { gunzipSync } from 'node:zlib';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
+import { until } from '../../base/core/wait.test-support.ts';
+import {
+  GATE_TABLE,
   gateTables,
   hasClsact,
   hasFeature,
   inNetworkNamespace,
   Netlink,
+  NftTable,
   openAnyAddress,
 } from '../../base/kernel/index.ts';
 import { DatapathObject, detachQueryGate, hasQueryGate } from '../../bpf/index.ts';
+import { FakeDockerFolder } from '../../driver/files/docker.test-support.ts';
 import { dockerFolder } from '../../driver/index.ts';
 import { gateAtBoot, releaseBridges } from '../../features/bridges/choice.ts';
+import { DockerState } from '../../features/bridges/docker-state.ts';
+import { bridgesFeature } from '../../features/bridges/feature.ts';
 import { Gate } from '../../features/bridges/gate.ts';
 import { requireQueryGate, requireSupport } from '../../features/bridges/requirements.ts';
 import { liftGate, listWaiting } from '../../features/bridges/without-agent.ts';
@@ -31,6 +49,7 @@ import { scratchBpffs } from './scratch.ts';
 enterOwnNamespace('--net --mount');
 
 const [GATEWAY, NAMESPACES] = ['172.18.0.1', '/run/docker/netns'];
+const RECORDS = new URL('../../../driver/files/bolt.test.db.gz', import.meta.url);
 const run = (line: string): void => void execFileSync('sh', ['-c', line]);
 
 // The code under test must not find the containers of this machine.
@@ -232,4 +251,62 @@ test("releasing the bridges frees the ports, and gives DNS back to Docker only i
   assert.notEqual(netlink.link(first.name)?.group, ADMITTED);
   leaveGate();
   assert.deepEqual([releaseBridges(bpffs.path), Gate.exists], [true, false]);
+});
+
+test('without held tables, the gate is an ordinary table that is intact until one of its rules is missing', (t) => {
+  const claim = t.mock.method(NftTable.prototype, 'claim', () => false);
+  const gate = new Gate(bpffs.path);
+  const tables = (): string[] => [...new Set(gateTables().map(({ table }) => table))];
+  gate.write();
+  assert.deepEqual([tables(), gate.isIntact], [[GATE_TABLE], true]);
+  run(`nft flush chain bridge ${GATE_TABLE} waiting`);
+  assert.equal(gate.isIntact, false);
+  gate.write();
+  assert.equal(gate.isIntact, true);
+  claim.mock.restore();
+  leaveGate();
+  assert.equal(tables().length, 1);
+  assert.deepEqual([gate.remove(), Gate.exists], [true, false]);
+});
+
+test("removing weir unpins the links of Docker's ports alone, and reports only what it has found", async () => {
+  const links = `${bpffs.path}/weir/links`;
+  mkdirSync(links, { recursive: true });
+  const pins = [`${links}/${second.name}-ingress`, `${links}/${ofLxc.name}-ingress`];
+  for (const pin of pins) symlinkSync('/none', pin);
+  const cleanUp = async () =>
+    bridgesFeature.cleanUp?.(sketchOf<Parameters<NonNullable<typeof bridgesFeature.cleanUp>>[0]>(config));
+  assert.deepEqual([await cleanUp(), readdirSync(links)], [[], [basename(pins[1]!)]]);
+  leaveGate();
+  assert.deepEqual(await cleanUp(), ["programs and gate on Docker's bridges removed"]);
+  rmSync(pins[1]!);
+});
+
+test("Docker's records are those of the running dockerd, and each write of its database is reported", async (t) => {
+  let writes = 0;
+  const state = new DockerState(() => writes++);
+  assert.equal(state.read(), undefined);
+  // The data folder is found by the name of a process in this network namespace, and by a file that it has open.
+  const folder = new FakeDockerFolder(t);
+  const database = `${folder.path}/network/files/local-kv.db`;
+  folder.write('volumes/metadata.db', '');
+  symlinkSync('/bin/sleep', `${folder.path}/dockerd`);
+  const fd = openSync(`${folder.path}/volumes/metadata.db`, 'r');
+  const dockerd = spawn(`${folder.path}/dockerd`, ['600'], {
+    argv0: 'sleep',
+    stdio: [fd, 'ignore', 'ignore'],
+  });
+  t.after(() => (state.close(), closeSync(fd), dockerd.kill()));
+  await until('the folder is found', () => dockerFolder() !== undefined);
+  assert.throws(() => state.read(), { code: 'BRIDGES_UNREADABLE' });
+  writeFileSync(database, gunzipSync(readFileSync(RECORDS)));
+  await until('the write is reported', () => writes > 0);
+  assert.equal(state.read()?.bridges[0]?.name, 'shop');
+  requireSupport({ verify: () => {} });
+  assert.doesNotMatch(execFileSync('nft', ['list', 'tables'], { encoding: 'utf8' }), /weir-probe/);
+  rmSync(database);
+  assert.equal(state.read(), undefined);
+  dockerd.kill();
+  await once(dockerd, 'exit');
+  assert.equal(state.read(), undefined);
 });
