@@ -99,3 +99,36 @@ test('ignores repeated releases and releases of unknown addresses or pools', asy
   assert.deepEqual(at.ipam.addresses(), []);
   assert.deepEqual((await at.store.list('ipam/pools/')).length, 1);
 });
+
+test('a released address that is allocated again no longer counts as quarantined', async () => {
+  await using at = await setUp();
+  const { id } = await pool(at.ipam, '10.77.0.0/24');
+  await exact(at.ipam, id, '10.77.0.5');
+  await at.ipam.releaseAddress(id, '10.77.0.5');
+  await exact(at.ipam, id, '10.77.0.5');
+  assert.equal(at.ipam.list()[0]?.quarantined, 0);
+});
+
+test('a subnet inside that of a removed network has addresses of its own', async () => {
+  await using at = await setUp();
+  await at.ipam.releasePool((await pool(at.ipam, '10.77.0.0/16')).id);
+  const { id } = await pool(at.ipam, '10.77.1.0/24');
+  await exact(at.ipam, id, '10.77.1.5');
+  await at.ipam.releaseAddress(id, '10.77.1.5');
+  assert.deepEqual(at.ipam.addresses(), []);
+});
+
+test('a gateway gets the next free address if a container has the first one', async () => {
+  await using at = await setUp();
+  const { id } = await pool(at.ipam, '10.77.0.0/24');
+  await exact(at.ipam, id, '10.77.0.1');
+  assert.equal(await gateway(at.ipam, id), '10.77.0.2/24');
+});
+
+test("no service loses its address while another one is free, or only a stopped container's", async () => {
+  await using at = await setUp({ reclaim: () => assert.fail('takes the address of a service') });
+  const { id } = await pool(at.ipam, '10.77.0.0/30');
+  for (const _ of [1, 2]) await next(at.ipam, id);
+  await at.ipam.releaseAddress(id, '10.77.0.1');
+  assert.equal(await next(at.ipam, id), '10.77.0.1/30');
+});

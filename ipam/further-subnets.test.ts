@@ -1,6 +1,7 @@
 /** Subnets from dockerd's `default-address-pools`, and further ones on which a cluster has agreed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { IpamOptions } from './contract.ts';
 import { DUAL, pool, pool6, refused, setUp } from './ipam.test-support.ts';
 
 const dockerPools = () => [{ cidr: '172.30.0.0/23', subnetLength: 24 }];
@@ -21,4 +22,45 @@ test('a network can get a further subnet only if its own is from an automatic ra
   assert.deepEqual(followed(), ['172.30.1.0/24']);
   await pool(at.ipam);
   assert.deepEqual(followed(), []);
+});
+
+test("the cluster's further subnets are added to the local pool once each, and not from another cluster's range", async () => {
+  const mesh = { own: [], foreign: [{ cluster: 'us', cidr: '10.64.0.0/16' }] };
+  await using at = await setUp({ mesh });
+  await pool(at.ipam, '10.77.0.0/24');
+  await pool(at.ipam, '10.88.0.0/24', '', 'global');
+  for (const subnet of ['10.77.1.0/24', '10.77.2.0/24', '10.77.1.0/24'])
+    await at.ipam.addSubnet('10.77.0.0/24', subnet);
+  await assert.rejects(at.ipam.addSubnet('10.77.0.0/24', '10.64.1.0/24'), refused('POOL_OVERLAP', /\bus\b/));
+  for (const first of ['10.88.0.0/24', '10.99.0.0/24'])
+    await assert.rejects(at.ipam.addSubnet(first, '10.77.3.0/24'), { code: 'POOL_UNKNOWN' });
+  assert.deepEqual(
+    at.ipam.list().flatMap(({ subnet, cidr }) => (subnet === '10.77.0.0/24' ? cidr : [])),
+    ['10.77.0.0/24', '10.77.1.0/24', '10.77.2.0/24'],
+  );
+});
+
+test('a further subnet is used only if the cluster has granted a claim for it', async () => {
+  let isGranted = true;
+  const claim: Required<IpamOptions>['subnetClaims']['withSubnet'] = (candidates, use) => {
+    const [first] = candidates(['10.210.1.0/24']);
+    return use(isGranted ? first : undefined);
+  };
+  await using at = await setUp({ subnetClaims: { forNetwork: claim, withSubnet: claim } });
+  const used: string[] = [];
+  const request = (): Promise<boolean> => at.ipam.withFreeSubnet(async (subnet) => void used.push(subnet));
+  assert.equal(await request(), true);
+  isGranted = false;
+  assert.deepEqual([await request(), used], [false, ['10.210.2.0/24']]);
+});
+
+test('in a cluster, a request for a size gets a claimed subnet of it, and one for the size 0 a usual one', async () => {
+  const claim: Required<IpamOptions>['subnetClaims']['forNetwork'] = (candidates, use) => {
+    const [first] = candidates(['10.210.0.0/17']);
+    return use(first);
+  };
+  const subnetClaims = { forNetwork: claim, withSubnet: claim };
+  await using at = await setUp({ subnetClaims, dockerVersion: async () => 29 });
+  assert.equal((await pool(at.ipam, '0.0.0.0/0')).cidr, '10.210.128.0/24');
+  assert.match((await pool(at.ipam, '0.0.0.0/26')).cidr, /^10\.210\.\d{3}\.\d+\/26$/);
 });

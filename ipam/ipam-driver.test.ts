@@ -109,3 +109,12 @@ test('the answer for a shared subnet has its gateway, so that Docker requests no
   const { Data } = await at.call('RequestPool', { AddressSpace: 'local', Pool: '10.77.0.0/24' });
   assert.deepEqual(Data, { 'com.docker.network.gateway': '10.77.0.1/32' });
 });
+
+test('a swarm manager that has asked for the address spaces can repeat the request for its pool', async () => {
+  await using at = await driver();
+  const body = { AddressSpace: 'global', Pool: '10.77.0.0/24' };
+  const first = await at.call('RequestPool', body);
+  await at.call('RequestAddress', { PoolID: first['PoolID'] });
+  await at.call('GetDefaultAddressSpaces');
+  assert.deepEqual(await at.call('RequestPool', body), first);
+});
