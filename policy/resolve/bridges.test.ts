@@ -109,3 +109,32 @@ test('a hidden client passes only where every address does, and no rule denies t
   });
   fc.assert(property, RUNS);
 });
+
+test('a rule that only allows leaves its direction open', () => {
+  assert.deepEqual(onBridge([{ ...NO_DEFAULT_DENY, ingress: [OFFICE] }]).open, ['ingress', 'egress']);
+});
+
+test('only denials of addresses or hosts, and authentication that addresses cannot have, deny a hidden client', () => {
+  const deniedIn = (rule: object): string[] =>
+    onBridge([{ ...ALL, egress: [{}], ...rule }])
+      .entries.filter(({ peer }) => peer === PEER_HIDDEN)
+      .map(({ direction }) => direction);
+  const containers = { fromEndpoints: [{ matchLabels: { app: 'db' } }] };
+  for (const rule of [
+    { ingress: [OFFICE, { fromEntities: ['host'] }] },
+    { ingressDeny: [containers] },
+    { ingress: [{ ...OFFICE, authentication: { mode: 'disabled' } }] },
+    { ingress: [{ ...containers, authentication: { mode: 'required' } }] },
+  ])
+    assert.deepEqual(deniedIn(rule), [], JSON.stringify(rule));
+  assert.deepEqual(deniedIn({ ingressDeny: [{ fromEntities: ['health', 'remote-node'] }] }), ['ingress']);
+});
+
+test('an open direction lifts the built-in denials only for a connection on the bridge', () => {
+  const { entries, identities } = onBridge([]);
+  const metadata = { ...HTTP, direction: 'egress', peer: identities.ranges[0]! } as const;
+  assert.deepEqual(
+    [true, false].map((bridged) => decide(entries, { ...metadata, bridged }).verdict),
+    ['allow', 'deny'],
+  );
+});

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { RESERVED } from '../../base/identity/index.ts';
 import { parsePolicy } from '../parse/parse.ts';
+import { clusterDnsSelectors } from './cluster-dns.ts';
 import { compile } from './compile.ts';
 import { isResolvable, resolvableNames } from './decide-name.ts';
 import { PEER_DNS } from './entry.ts';
@@ -86,4 +87,18 @@ test("a rule for the cluster's DNS server closes no server that another item all
   const withWorld = (ports: string): string => cilium(`${KUBE_DNS}, ${ports}}, {toEntities: [world]`);
   assert.equal(resolves(withWorld(PORT), { isForeign: true }), true);
   assert.equal(resolves(withWorld(names('*')), { isForeign: true }), false);
+});
+
+test('a rule for all namespaces stands for the DNS server only if one of its ports is exactly 53', () => {
+  const toEndpoints = [{ matchExpressions: [{ key: 'weir:network', operator: 'Exists' as const }] }];
+  const isForDns = (...lists: object[][]): boolean => {
+    const text = JSON.stringify({
+      endpointSelector: {},
+      egress: [{ toEndpoints, toPorts: lists.map((ports) => ({ ports })) }],
+    });
+    return clusterDnsSelectors(parsePolicy(text, 'test')[0]!.egress![0]!).length > 0;
+  };
+  assert.equal(isForDns([{ port: '443' }], [{ port: '80' }, { port: '53' }]), true);
+  assert.equal(isForDns([{ port: '53', endPort: 60 }]), false);
+  assert.equal(isForDns([{ port: '5353' }]), false);
 });

@@ -3,7 +3,7 @@ import test from 'node:test';
 import type { Rule } from '../rule.ts';
 import { compacted, compile, withCidrs, withCluster, withoutRules, withRules } from './compile.ts';
 import type { CompiledPolicy } from './compiled-policy.ts';
-import { RuleIndex } from './rule-index.ts';
+import { differsBetween, RuleIndex } from './rule-index.ts';
 
 const rule = (description: string, more: Rule = {}): Rule => ({
   description,
@@ -48,4 +48,21 @@ test('a rule for a cluster follows the name of this one, and a removed rule stay
   const named = withCluster(policy, 'us');
   assert.deepEqual([policy, named, withCluster(named, 'eu')].map(active), ['', '2us', '']);
   assert.equal(active(compile([ofUs, A], 'eu')), '2a');
+});
+
+test('ranges that a policy has already leave it the same object', () => {
+  const policy = compile([B]);
+  assert.equal(withCidrs(policy, ['10.0.0.0/8']), policy);
+});
+
+test('a subject of a rule differs between two policies if only one of them has that rule', () => {
+  const ofWeb = rule('web', { endpointSelector: { matchLabels: { app: 'web' } } });
+  const before = compile([A]);
+  const after = withRules(before, [ofWeb]);
+  const subjects = ['web', 'db'].map((app) => ({ id: 256, labels: [`container:app=${app}`] }));
+  for (const differs of [
+    differsBetween(before.rules, after.rules),
+    differsBetween(after.rules, before.rules),
+  ])
+    assert.deepEqual(subjects.map(differs), [true, false]);
 });

@@ -17,6 +17,8 @@ const SERVER: Peer = { id: RESERVED.world, labels: ['reserved:world'] };
 const CONTEXT: PolicyContext = { mode: 'default', groupOf: () => 0 };
 const PORTS = ['UDP', 'TCP'].map((protocol) => ({ port: '53', protocol }));
 
+const NAMES = { rules: { dns: [{ matchName: 'a.example' }] } };
+
 function rule(egress: object[]): Rule[] {
   return parsePolicy(JSON.stringify([{ endpointSelector: {}, egress }]), 'test');
 }
@@ -157,4 +159,17 @@ test('beside rules with names, a foreign DNS server answers only if weir protect
   assert.equal(resolves(server, []), false);
   assert.equal(resolves({ ...server, toPorts }), false);
   assert.equal(resolves({ ...server, toEntities: ['host'] }), false);
+});
+
+test('a foreign DNS server that weir protect has learned answers beside other rules, unless its item lists names', () => {
+  const resolves = (toPorts: object): boolean => {
+    const learned = rule([{ toEntities: ['world'], toPorts: [{ ports: PORTS, ...toPorts }] }]);
+    const policy = compile([
+      ...rule([{ toFQDNs: [{ matchName: 'a.example' }] }, { toPorts: [{ ports: PORTS, ...NAMES }] }]),
+      ...learned.map((each) => ({ ...each, labels: [`${PROTECT_LABEL}=web`] })),
+    ]);
+    const query = { server: SERVER, sameNetwork: false, isForeign: true, protocol: 17 };
+    return isResolvable(resolvableNames(policy, SUBJECT, query, CONTEXT), 'a.example');
+  };
+  assert.deepEqual([resolves({}), resolves({ rules: { dns: [{ matchName: 'b.example' }] } })], [true, false]);
 });

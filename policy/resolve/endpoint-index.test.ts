@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
 import { sized } from '../../base/core/long.test-support.ts';
+import { RESERVED } from '../../base/identity/index.ts';
 import { parsePolicy } from '../parse/parse.ts';
 import { compile } from './compile.ts';
 import { EndpointIndex } from './endpoint-index.ts';
 import type { Peer, PolicyContext } from './isolation.ts';
 import { PeerIndex, resolve } from './resolve.ts';
+import { RuleIndex } from './rule-index.ts';
 import { Selector } from './selector.ts';
 
 const context: PolicyContext = { mode: 'default', groupOf: () => 2 };
@@ -76,4 +78,50 @@ test('an endpoint that has replaced another one with its identity stays when tha
   assert.deepEqual(endpoints.matching(new Selector({ matchLabels: { app: '1' } })), [next]);
   endpoints.delete(next);
   assert.equal(endpoints.get(next.id), undefined);
+});
+
+test('the index has the endpoints without known labels from the start, and no peers that are not endpoints', () => {
+  const endpoints = new EndpointIndex([{ id: RESERVED.host, labels: ['reserved:host'] }, peerOf(1)]);
+  assert.deepEqual(
+    Array.from(endpoints, ({ id }) => id),
+    [RESERVED.init, 257],
+  );
+});
+
+test('a selector is compared only with the endpoints of its rarest label, whichever comes first', () => {
+  const endpoints = new EndpointIndex(Array.from({ length: 10 }, (_, number) => peerOf(number)));
+  const matchExpressions = [
+    { key: 'app', operator: 'In' as const, values: ['3'] },
+    { key: 'env', operator: 'In' as const, values: ['test'] },
+  ];
+  for (const each of [matchExpressions, matchExpressions.toReversed()])
+    assert.equal(
+      comparisons(() => endpoints.matching(new Selector({ matchExpressions: each }))),
+      1,
+    );
+});
+
+test('a subject is compared only with the rules for its rarest label, whichever comes first', () => {
+  const env = { key: 'env', operator: 'In' as const, values: ['test'] };
+  for (const isEnvFirst of [true, false]) {
+    const rules = Array.from({ length: 10 }, (_, app) => {
+      const own = { ...env, key: 'app', values: [String(app)] };
+      return { endpointSelector: { matchExpressions: isEnvFirst ? [env, own] : [own, env] }, ingress: [{}] };
+    });
+    const index = RuleIndex.of(compile(rules).rules);
+    assert.equal(
+      comparisons(() => assert.equal(index.selecting(peerOf(3)).length, 1)),
+      1,
+    );
+  }
+});
+
+test('endpoints without known labels are selected only by the label that says so', () => {
+  const endpoints = new EndpointIndex([peerOf(1)]);
+  const found = (operator: 'Exists' | 'DoesNotExist', key: string): number[] =>
+    endpoints.matching(new Selector({ matchExpressions: [{ key, operator }] })).map(({ id }) => id);
+  assert.deepEqual(
+    [found('Exists', 'reserved:init'), found('DoesNotExist', 'tier')],
+    [[RESERVED.init], [257]],
+  );
 });

@@ -24,3 +24,7 @@ test('at most 30 prefixes cover each port of a range exactly once, and no other 
     }),
   );
 });
+
+test('a prefix does not cover a wider one that starts at the same port', () => {
+  assert.equal(prefixCovers({ port: 80, bits: 16 }, { port: 80, bits: 12 }), false);
+});
