@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { IpamOptions } from './contract.ts';
-import { DUAL, pool, pool6, refused, setUp } from './ipam.test-support.ts';
+import { DUAL, exact, pool, pool6, refused, setUp } from './ipam.test-support.ts';
 
 const dockerPools = () => [{ cidr: '172.30.0.0/23', subnetLength: 24 }];
 
@@ -63,4 +63,32 @@ test('in a cluster, a request for a size gets a claimed subnet of it, and one fo
   await using at = await setUp({ subnetClaims, dockerVersion: async () => 29 });
   assert.equal((await pool(at.ipam, '0.0.0.0/0')).cidr, '10.210.128.0/24');
   assert.match((await pool(at.ipam, '0.0.0.0/26')).cidr, /^10\.210\.\d{3}\.\d+\/26$/);
+});
+
+test('a further subnet is stored, and its addresses have its own prefix length', async () => {
+  await using at = await setUp();
+  const { id } = await pool(at.ipam, '10.77.0.0/24');
+  await at.ipam.addSubnet('10.77.0.0/24', '10.77.1.0/27');
+  await at.restart();
+  assert.equal(await exact(at.ipam, id, '10.77.1.5'), '10.77.1.5/27');
+});
+
+test('in a cluster, only the subnet of a local pool that weir chooses is claimed', async () => {
+  const claim = (): never => assert.fail('claims a subnet');
+  await using at = await setUp({ subnetClaims: { forNetwork: claim, withSubnet: claim } });
+  await pool(at.ipam, '10.77.0.0/24');
+  await pool(at.ipam, '', '', 'global');
+  await assert.rejects(pool(at.ipam), /claims a subnet/);
+});
+
+test('a host without IPv6 refuses a subnet of that family, also one that the user names', async () => {
+  await using at = await setUp();
+  await assert.rejects(pool6(at.ipam, 'fd00:77::/64'), { code: 'IPV6_UNAVAILABLE' });
+  await assert.rejects(pool(at.ipam, 'fd00:77::/64', '', 'global'), { code: 'IPV6_UNAVAILABLE' });
+});
+
+test("a local pool cannot be a part of a swarm manager's subnet", async () => {
+  await using at = await setUp();
+  await pool(at.ipam, '10.77.0.0/16', '', 'global');
+  await assert.rejects(pool(at.ipam, '10.77.1.0/24'), { code: 'POOL_OVERLAP' });
 });

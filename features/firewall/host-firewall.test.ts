@@ -358,3 +358,13 @@ test('a start takes over the table of the saved rules, and removes what a crash 
   host.open();
   assert.deepEqual(resume.mock.calls[0]?.arguments, [host.table.content]);
 });
+
+test('work that a write of the table has postponed is completed in the background', async (context) => {
+  const host = new Host(context);
+  const firewall = await host.start([WEB]);
+  context.mock.method(host.table, 'write', () => void (host.table.isBehind = true), { times: 1 });
+  context.mock.method(host.table, 'catchUp', () => (host.table.isBehind = false));
+  firewall.apply([MAIL], nothing);
+  await until('the table has caught up', () => !host.table.isBehind);
+  await firewall.close();
+});

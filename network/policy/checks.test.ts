@@ -130,3 +130,13 @@ test('what a check holds is released before a change is repeated after that of a
   await one.add('a');
   assert.deepEqual([steps, one.names], [['hold', 'release', 'hold', 'release'], 'b a']);
 });
+
+test('listeners prepare the rules of another host before these are applied', async () => {
+  const shared = memoryStore();
+  const [one, two] = [await Host.start(shared), await Host.start(shared)];
+  const steps: string[] = [];
+  two.policy.onPrepare.add(async (rules) => void steps.push(`"${namesOf(rules)}" after "${two.names}"`));
+  await one.add('a');
+  await two.policy.catchUp();
+  assert.deepEqual(steps, ['"a" after ""']);
+});

@@ -94,3 +94,7 @@ test('denied containers are exceptions only where containers are allowed', () =>
   for (const entries of ['all', 'web']) assert.match(describe(entries, 80, { deny }), except);
   assert.equal(describe('world', 80, { deny }), 'world');
 });
+
+test('the entity cluster stands for the other hosts, and not for a range beside it', () => {
+  assert.equal(describe('cluster:80, 10.0.0.0/8:80', 80), '10.0.0.0/8 cluster');
+});

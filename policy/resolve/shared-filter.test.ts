@@ -1,8 +1,10 @@
 /** The filters of the datapath, which the addresses of several names share where that allows no more. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import type { Grant } from '../requests/combine.ts';
 import { usedRequestKinds } from '../requests/kinds.ts';
 import { Container } from './container.test-support.ts';
+import { sharedLayer } from './resolve-requests.ts';
 
 const to = (name: string, more = '', port = 443): string =>
   `{toFQDNs: [{matchName: ${name}}], toPorts: [{ports: [{port: ${port}}], ${more}}]}`;
@@ -80,4 +82,38 @@ test('rules on requests, inspection and denied names each need their proxy', () 
     'tls',
     'tls',
   ]);
+});
+
+/** Returns a grant for a name: with interception, with a rule on server names alone, or without rules. */
+function grant(name: string, kind: 'intercepted' | 'server name' | 'plain', isOnlyPublic = false): Grant {
+  const requests = {
+    intercepted: { intercepted: [] },
+    'server name': { serverNames: [name] },
+    plain: undefined,
+  }[kind];
+  return { rule: 1, names: [name], isOnlyPublic, requests: requests && { ports: [], ...requests } };
+}
+
+const namesIn = (own: Grant[], all: Grant[]): string =>
+  sharedLayer(own, all)
+    .grants.flatMap(({ names }) => names)
+    .join();
+
+test('an address shares a filter only if it passes the proxy anyway, and some name is intercepted', () => {
+  const [opened, checked, plain] = [
+    grant('a.io', 'intercepted'),
+    grant('b.io', 'server name'),
+    grant('c.io', 'plain'),
+  ];
+  assert.equal(namesIn([checked], [opened, checked]), 'a.io,b.io');
+  assert.equal(namesIn([plain], [opened, plain]), 'c.io');
+  assert.equal(namesIn([checked, plain], [opened, checked, plain]), 'b.io,c.io');
+  assert.equal(namesIn([opened, plain], [opened, plain, grant('d.io', 'intercepted')]), 'a.io,c.io,d.io');
+  assert.deepEqual(sharedLayer([checked], [checked]), { grants: [checked] });
+});
+
+test('a private address shares a filter without the grant for all public names', () => {
+  const all = [grant('a.io', 'intercepted'), grant('b.io', 'intercepted'), grant('*', 'intercepted', true)];
+  assert.equal(namesIn([all[0]!], all), 'a.io,b.io');
+  assert.equal(namesIn([all[0]!, all[2]!], all), 'a.io,b.io,*');
 });

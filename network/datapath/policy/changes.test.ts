@@ -337,3 +337,32 @@ test('the peers of this cluster may use more than half of the policy map', (t) =
   enforcement.addPeer(700, DB);
   assert.equal(hasPeer(300, 700), true);
 });
+
+test('a change that leaves the address ranges as they are does not update the ipcache for them', (t) => {
+  const { enforcement, ipcache } = committed(t);
+  const rules = (): Rule[] => parsed({ endpointSelector: {}, egress: [{ toCIDR: ['192.0.2.0/24'] }] });
+  enforcement.apply(rules());
+  const update = t.mock.method(ipcache, 'update');
+  enforcement.apply(rules());
+  assert.equal(update.mock.callCount(), 0);
+});
+
+test("a range that a new container declares gets the entries of another container's wider range", (t) => {
+  const { enforcement, hasPeer } = committed(t);
+  enforcement.addIdentity(300, withEgress('10.0.0.0/8'));
+  enforcement.addIdentity(301, withEgress('10.1.0.0/16'));
+  assert.deepEqual(
+    enforcement.ranges.map(({ id }) => hasPeer(300, id)),
+    [true, true],
+  );
+});
+
+test('the entries of a name are deleted with the rule that has it', (t) => {
+  const { enforcement, ipcache, hasPeer } = committed(t);
+  enforcement.addIdentity(300, WEB);
+  enforcement.apply(parsed({ endpointSelector: {}, egress: [{ toFQDNs: [{ matchName: 'a.test' }] }] }));
+  enforcement.addNames('a.test', ['198.51.100.1']);
+  const id = ipcache.identityOf('198.51.100.1');
+  enforcement.apply(parsed(FROM_DB));
+  assert.deepEqual([hasPeer(300, id), ipcache.identityOf('198.51.100.1') === id], [false, false]);
+});
