@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { EventEmitter } from 'node:events';
 import { Socket } from 'node:net';
 import { test } from 'node:test';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { ALLOWED, queryFor, socketPair } from './proxy/dns.test-support.ts';
 import { withLength } from './proxy/stream.ts';
 import { until } from '../../base/core/wait.test-support.ts';
@@ -13,10 +14,10 @@ test("while domains are blocked, the filters keep all queries from Docker's serv
   const resolvers = {
     attach: (_path: string, { guarded }: { guarded: string }) => void attached.push(guarded),
   };
-  const client = { hasRules: false, needsAgent: false } as Client;
+  const client = sketchOf<Client>({ hasRules: false, needsAgent: false });
   const held = { release: () => [] };
   const served = new ServedContainer(
-    { blockedNames, held, resolvers } as unknown as ServingParts,
+    sketchOf<ServingParts>({ blockedNames, held, resolvers }),
     'path',
     client,
   );
@@ -84,3 +85,5 @@ test('other queries leave from the host, because the container could forge the a
     assert.deepEqual(ways, []);
   }
 });
+
+
