@@ -3,8 +3,9 @@ import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { BRIDGES_OFF } from '../ps/index.ts';
-import { gapNotes, gapWarning, listedSelector, shortList } from './gaps.ts';
+import { gapNotes, gapWarning, listedSelector, requireKept, shortList } from './gaps.ts';
 import type { Protection } from './protection.ts';
+import { Site } from './site.test-support.ts';
 
 function listed(name: string, kinds: api.Bypass['kind'][], change: object = {}): api.ListedContainer {
   const [side, bypasses] = [{ state: 'rules' }, kinds.map((kind) => ({ kind, message: kind }))];
@@ -48,4 +49,12 @@ test('the status warns of an enforced container that traffic reaches without rul
 test('a list names five different containers, and counts the others', () => {
   assert.equal(shortList('a a b c d e'.split(' ')), 'a, b, c, d, e');
   assert.equal(shortList('a b c d e f g'.split(' ')), 'a, b, c, d, e and 2 more');
+});
+
+test('a join may end learning, but not the learning that ends by itself in enforcement', async () => {
+  const site = new Site(['shop/web']);
+  await site.protect('learn');
+  requireKept(site.policy.rules, { rules: [] });
+  await site.protect('learn', { names: ['shop'], seconds: 60 });
+  assert.throws(() => requireKept(site.policy.rules, { rules: [] }), /would open shop$/);
 });

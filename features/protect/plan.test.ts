@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
-import { DB_OUT, enforcedSite, Site, WEB_API, WEB_DB } from './site.test-support.ts';
+import { DB_OUT, enforcedSite, manyServers, Site, WEB_API, WEB_DB } from './site.test-support.ts';
 
 const states = ({ scopes }: Pick<api.Protection, 'scopes'>): string[] =>
   scopes.map(({ name, state }) => `${name} ${state}`);
@@ -88,4 +88,59 @@ test('a service gets rules while one of its replicas has no label of its own', a
   site.members.set('replica', { name: 'shop-db-2', labels: [...labels, 'container:weir.egress=none'] });
   await enforcedSite([DB_OUT], site);
   site.expect([DB_OUT]);
+});
+
+test('an ended container gets no rules if its name was generated, or if no rule can name it', async () => {
+  const site = new Site(['shop/db']);
+  await site.protect('learn');
+  for (const name of ['eager_turing', 'shop/x,world']) {
+    site.run(name);
+    site.connect(`${name} 203.0.113.9 443`);
+    site.members.delete(name);
+  }
+  const { scopes, added } = await site.protect('enforce');
+  assert.deepEqual([states({ scopes }), subjects(added)], [['shop enforced'], ['shop/db']]);
+});
+
+test('a job that has ended can be enforced by its name, also if nothing has learned', async () => {
+  const site = new Site(['job']);
+  site.connect('job 203.0.113.9 443');
+  site.members.clear();
+  assert.deepEqual(subjects((await site.protect('enforce', { names: ['job'] })).added), ['job']);
+});
+
+test('a container with a generated name is protected if it is named, and a service with such a name always', async () => {
+  const site = new Site(['eager_turing', 'shop/happy_curie']);
+  await site.protect('learn');
+  await site.protect('learn', { names: ['eager_turing'] });
+  site.connect('eager_turing 203.0.113.9 443', 'shop/happy_curie 203.0.113.9 443');
+  assert.equal((await site.open()).length, 2);
+});
+
+test('a service with the whole internet gets no further entries for single ports of it', async () => {
+  const site = await enforcedSite([...manyServers('feeds', 51), 'feeds a.example 443'], new Site(['feeds']));
+  site.now += 1_000;
+  await site.protect('learn', { seconds: 60 });
+  site.connect('feeds 198.51.100.7 443');
+  assert.deepEqual((await site.protect('enforce')).added, []);
+});
+
+test('a new service that the user has accepted gets no port for the world by learning', async () => {
+  const site = await enforcedSite();
+  site.run('shop/cache');
+  await site.decide('allow', 'denied shop/cache (new service)');
+  await site.protect('learn', { names: ['shop'], seconds: 60 });
+  site.expect(['203.0.113.5 shop/cache 80']);
+  await site.protect('enforce');
+  site.expect([], ['203.0.113.5 shop/cache 80']);
+});
+
+test('a container that is cut off, or limited by its image, still gets its rules', async () => {
+  const site = new Site(['cut']);
+  site.run('limited', 'weir:image-egress=all');
+  const cut = { labels: ['weir:cut=cut'], endpointSelector: { matchLabels: { 'weir:name': 'cut' } }, egress: [{}] };
+  await site.policy.replace(() => [cut], { force: true });
+  const { added } = await site.protect('enforce');
+  const ofEgress = added.filter(({ direction }) => direction === 'egress');
+  assert.deepEqual(subjects(ofEgress).toSorted(), ['cut', 'limited']);
 });

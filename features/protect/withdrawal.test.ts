@@ -59,3 +59,32 @@ test('permissions are withdrawn although the connections cannot be read', async 
   await site.protector.withdrawal.withdraw(Infinity);
   site.expect([WEB_DB], [DB_OUT, SEEN, REFUSED]);
 });
+
+test('a repeated withdrawal applies nothing again, until more is due', async (context) => {
+  const site = await timedSite();
+  const applied = context.mock.method(site.policy, 'applyAgain').mock;
+  const end = site.protector.nextEnd;
+  for (const time of [end, end + 1]) await site.protector.withdrawal.withdraw(time);
+  assert.equal(applied.callCount(), 1);
+  await site.protector.withdrawal.withdraw(end + 1_000);
+  assert.equal(applied.callCount(), 2);
+});
+
+test('a slow withdrawal does not bring back what a later one has withdrawn', async () => {
+  const site = await timedSite();
+  site.now += 60_000;
+  site.connect('shop/db 203.0.113.4 22');
+  await site.decide('allow', 'denied shop/db 203.0.113.4 22/tcp', { seconds: 600 });
+  let answer = (): void => {};
+  site.hosts.set('slow', () => new Promise<void>((resolve) => (answer = resolve)));
+  const slow = site.protector.withdrawal.withdraw(site.now);
+  site.hosts.clear();
+  await site.protector.withdrawal.withdraw(Infinity);
+  answer();
+  await slow;
+  site.expect([SEEN], ['shop/db 203.0.113.4 22']);
+});
+
+test('a starting agent ends only the learning that is overdue', async () => {
+  (await restart(await timedSite(), 100_000)).expect(['job 203.0.113.4 22'], [UNSEEN]);
+});

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type api, DROP_HOST_POLICY_DENIED } from '../../../base/core/index.ts';
-import { DB_WEB, enforcedSite } from '../site.test-support.ts';
-import { findChoices, isUndecided } from './choices.ts';
+import { CLUSTER_LABEL } from '../../../base/identity/index.ts';
+import { DB_OUT, DB_WEB, enforcedSite, manyServers, Site, WEB_DB } from '../site.test-support.ts';
+import { denialBy, findChoices, isUndecided } from './choices.ts';
 import { fold, type Sighting, toSighting } from './sighting.ts';
+
+const PING = { protocol: 'ICMPv4', icmp: { type: 8, code: 0, name: '' } };
 
 /** Returns the denied flow of a connection in an enforced project, and what can be decided about variants of it. */
 async function denied(connection: string) {
@@ -42,7 +45,7 @@ test('an entry that no line can describe can only be ignored, and its note says 
 
 test('a ping to a name is allowed by the name, and denied by the address', async () => {
   const { sightingOf, choicesOf } = await denied('shop/db mq.test 5672');
-  const ping = sightingOf({ protocol: 'ICMPv4', icmp: { type: 8, code: 0, name: '' } });
+  const ping = sightingOf(PING);
   assert.deepEqual(choicesOf(ping).lines, ['allow egress mq.test/icmp', 'deny egress 198.51.100.1/icmp']);
   assert.deepEqual(choicesOf(sightingOf()).lines, [
     'allow egress mq.test:5672/tcp',
@@ -92,6 +95,126 @@ test('a refused lookup is allowed on the port 443, and the note says that this i
 
 test('a ping to a container is denied by that container', async () => {
   const { sightingOf, choicesOf } = await denied(DB_WEB);
-  const ping = sightingOf({ protocol: 'ICMPv4', icmp: { type: 8, code: 0, name: '' } });
+  const ping = sightingOf(PING);
   assert.ok(choicesOf(ping).lines.includes('deny egress web@shop/icmp'));
+});
+
+
+test('a server in another cluster or in a pod gets no line, because it has rules of its own', async () => {
+  const { flow, sightingOf, choicesOf } = await denied(DB_WEB);
+  const { destination } = flow;
+  const remote = { ...destination, labels: [...destination.labels, `${CLUSTER_LABEL}=us`] };
+  const pod = { ...destination, containerName: 'shop/web-0', labels: ['weir:name=shop/web-0'] };
+  assert.equal(sightingOf({ destination: remote }).server, 'shop/web@us');
+  for (const server of [remote, pod]) {
+    const { lines } = choicesOf(sightingOf({ destination: server, direction: 'ingress' }));
+    assert.deepEqual(
+      lines.map((line) => line.split(' ', 2).join(' ')),
+      ['allow egress', 'deny egress'],
+    );
+  }
+});
+
+test('a client with the internet gets a private server by its address, and a refused lookup needs no decision', async () => {
+  const site = await enforcedSite([...manyServers('feeds', 51), 'feeds a.example 443'], new Site(['feeds']));
+  site.expect([], ['feeds nas.lan 445']);
+  const flow = site.protector.entries.list().find(({ kind }) => kind === 'denied')!.flow!;
+  const view = site.protector.view();
+  const [connection, lookup] = [flow, { ...flow, dnsName: 'nas.lan' }].map((each) => toSighting(each, 'denied')!);
+  assert.equal(findChoices(view, connection!).allow[0]?.entry, '192.168.1.9:445/tcp');
+  assert.equal(findChoices(view, lookup!).allow[0]?.entry, 'nas.lan:443/tcp');
+  assert.deepEqual([isUndecided(view, connection!), isUndecided(view, lookup!)], [true, false]);
+});
+
+test('a rule for the LAN decides nothing about a client that Docker hides', async () => {
+  const site = await enforcedSite();
+  site.connect('192.168.1.5 shop/web 80');
+  const flow = site.protector.entries.list().find(({ kind }) => kind === 'denied')!.flow!;
+  await site.decide('allow', 'denied 192.168.0.0/16 shop/web 80/tcp');
+  const isOpen = (source: api.FlowPeer): boolean =>
+    isUndecided(site.protector.view(), toSighting({ ...flow, source }, 'denied')!);
+  assert.deepEqual([isOpen(flow.source), isOpen({ ...flow.source, hidden: true })], [false, true]);
+});
+
+test("the client's rules do not count as denying a query that a DNS server has refused", async () => {
+  const { view, sightingOf } = await denied('shop/db shop/web 5353');
+  assert.notEqual(denialBy(view, sightingOf(), 'egress'), undefined);
+  assert.equal(denialBy(view, sightingOf({ dnsName: 'a.test', direction: 'ingress' }), 'egress'), undefined);
+});
+
+test('a new service gets no line for a direction that its label decides, and its entry can be allowed', async () => {
+  const site = await enforcedSite();
+  site.run('shop/cache', 'container:weir.egress=world');
+  const { added } = await site.decide('allow', 'denied shop/cache (new service)');
+  assert.deepEqual(
+    added.map(({ direction, entry }) => `${direction} ${entry}`),
+    ['ingress none'],
+  );
+  assert.deepEqual(await site.open(), []);
+});
+
+test('allowing a new connection leaves the label of its server alone', async () => {
+  const site = new Site(['shop/web']);
+  site.run('shop/db', 'container:weir.ingress=web:5432');
+  await site.protect('learn');
+  site.expect([WEB_DB]);
+  const flow = { ...site.protector.entries.list()[0]!.flow!, direction: 'ingress' as const };
+  const { allow } = findChoices(site.protector.view(), toSighting(flow, 'new')!);
+  assert.deepEqual(
+    allow.map(({ action, direction }) => `${action} ${direction}`),
+    ['allow egress'],
+  );
+});
+
+test('denying a request that a label has refused does not close its port', async () => {
+  const site = await enforcedSite();
+  site.run('shop/web', 'container:weir.ingress=db:80 GET /a');
+  site.expect([], [`${DB_WEB} POST /b`]);
+  const { denies } = (await site.entries()).get(`denied ${DB_WEB}/tcp`)!;
+  assert.deepEqual(
+    denies.map(({ action }) => action),
+    ['ignore'],
+  );
+  await site.decide('deny', `denied ${DB_WEB}/tcp`);
+  site.connect(`${DB_WEB} POST /b`);
+  assert.deepEqual(await site.open(), []);
+});
+
+test('the folded entry of a client that only its label restricts can only be hidden', async () => {
+  const site = new Site([]);
+  site.run('feeds', 'container:weir.egress=none');
+  site.connect(...manyServers('feeds', 51));
+  const { allows, denies } = (await site.entries()).get('denied feeds internet')!;
+  assert.deepEqual([allows, denies.map(({ action }) => action)], [[], ['ignore']]);
+});
+
+test('a refused lookup is folded into the internet, and a container with a public address is not', async () => {
+  const { flow, sightingOf } = await denied(DB_WEB);
+  const destination = { ...flow.destination, ip: '20.0.0.1' };
+  assert.equal(fold(sightingOf({ dnsName: 'mq.test' }), 'this').server, 'internet');
+  assert.equal(fold(sightingOf({ destination }), 'this').server, '(others)');
+});
+
+test('traffic of a protocol without ports stays open while no rule allows it', async () => {
+  const { flow, view, sightingOf } = await denied(DB_WEB);
+  const destination = { ...flow.destination, port: 0 };
+  assert.equal(isUndecided(view, sightingOf({ protocol: '47', destination })), true);
+});
+
+test('a ping that has passed while learning is allowed afterwards, and a denied one is not', async () => {
+  const site = new Site(['shop/db']);
+  await site.protect('learn');
+  site.connect(DB_OUT);
+  const flow = site.protector.entries.list()[0]!.flow!;
+  const entryOf = (ip: string, kind: Sighting['kind']) => ({
+    ...toSighting({ ...flow, ...PING, destination: { ...flow.destination, ip } }, kind)!,
+    ...{ firstSeen: site.now, lastSeen: site.now, count: 1 },
+  });
+  const entries = [entryOf('20.0.0.1', 'new'), entryOf('20.0.0.2', 'denied')];
+  site.hosts.set('two', async () => ({ entries, members: [] }));
+  const { added } = await site.protect('enforce');
+  assert.deepEqual(
+    added.map(({ entry }) => entry).filter((entry) => entry.endsWith('icmp')),
+    ['20.0.0.1/icmp'],
+  );
 });

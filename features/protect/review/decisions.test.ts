@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { DB_OUT, DB_WEB, enforcedSite, manyServers, Site, WEB_API, WEB_DB } from '../site.test-support.ts';
 import { findChoices } from './choices.ts';
 import { EntryFile } from './entry-file.ts';
+import { toSighting } from './sighting.ts';
 
 const DENIAL = 'denied shop/db shop/web 80/tcp';
 
@@ -223,4 +224,43 @@ test('an unknown decision cannot be undone, and a lasting one is not made tempor
   await assert.rejects(site.protector.decide({ action: 'undo', ids: [...ids, 'none'] }), /no decision has/);
   await assert.rejects(site.protector.decide({ action: 'allow', ids, seconds: 60 }), /another decision/);
   site.expect([DB_WEB]);
+});
+
+test('the entry for all other servers is hidden for a day, and any other entry for good', async () => {
+  const site = await enforcedSite();
+  site.connect(...manyServers('shop/db', 50), 'shop/db 10.0.0.1 22');
+  const [folded] = (await site.decide('deny', 'denied shop/db (others)')).added;
+  assert.equal(Date.parse(folded?.until ?? ''), site.now + 86_400_000);
+  const [single] = (await site.decide('deny', 'denied shop/db 203.0.113.0 6000/tcp')).added;
+  assert.equal(single?.until, undefined);
+});
+
+test('an entry that is named twice gets its lines once', async () => {
+  const site = await enforcedSite();
+  site.connect(DB_OUT);
+  const [id = ''] = [...(await site.entries()).values()].map((entry) => entry.id);
+  const { added } = await site.protector.decide({ action: 'allow', ids: [id, id] });
+  assert.equal(added.length, 1);
+});
+
+test('allowing a blocked domain is refused too if a container has refused its lookup', async () => {
+  const site = await enforcedSite();
+  site.connect(DB_WEB);
+  const [entry] = (await site.protector.report()).entries;
+  const lookup = { ...entry!, ...toSighting({ ...entry!.flow!, dnsName: 'mq.test' }, 'denied')! };
+  site.protector.entries.restore([lookup]);
+  site.blocked.push('mq.test');
+  await assert.rejects(site.protector.decide({ action: 'allow', ids: [lookup.id] }), /block list manual/);
+});
+
+test('a file of another version is skipped, and what a crash has left beside it is removed', async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-review-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const [path, log] = [join(folder, 'review.json'), { warn: context.mock.fn() }];
+  const [site, next] = [await enforcedSite(), await enforcedSite()];
+  site.connect(DB_WEB);
+  writeFileSync(path, JSON.stringify({ version: 2, entries: site.protector.entries.list() }));
+  writeFileSync(`${path}.1-1.tmp`, '');
+  await new EntryFile(path, next.protector.entries).load(log);
+  assert.deepEqual([await next.open(), log.warn.mock.callCount(), existsSync(`${path}.1-1.tmp`)], [[], 1, false]);
 });

@@ -95,3 +95,19 @@ test('a client that sends another name than it has resolved gets an entry of its
   const [same, other] = [sightingOf('a.example'), sightingOf('b.example')];
   assert.deepEqual([same.server, other.server, same.id === other.id], ['a.example', 'a.example', false]);
 });
+
+test('a container without a name is listed by its address', () => {
+  const source = { ...drop.source, containerName: '', labels: ['weir:network=net'] };
+  assert.equal(entryOf({ source }), `/${source.ip} -> app1 80/tcp`);
+});
+
+test('a server with several names is listed under the one that the client has sent', () => {
+  const destination = { ...OUTSIDE, dnsNames: ['a.example', 'b.example'] };
+  const request = { kind: 'tls', serverName: 'b.example' } as const;
+  assert.equal(entryOf({ destination, request }), 'app3 -> b.example 443/tcp');
+});
+
+test('all denials at an address without a name are one entry, whichever name the client sends', () => {
+  const idOf = (more: Partial<api.Flow>) => toSighting({ ...drop, destination: OUTSIDE, ...more }, 'denied')?.id;
+  assert.equal(idOf({ request: { kind: 'tls', serverName: 'b.example' } }), idOf({}));
+});
