@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { UDP } from '../../base/core/index.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { BlockedNames } from './blocked-names.ts';
 import {
   describeResponse,
@@ -80,4 +81,20 @@ test('without lists nothing is refused, and only the first and the last list are
   assert.equal(describeResponse(names.filter(chain('shop.test', 'ads.test'), ENDS)), 'shop.test 192.0.2.9');
   names.use(() => 'all');
   assert.deepEqual(seen, [false, true]);
+});
+
+test('a response without a readable question passes', () => {
+  const response = Buffer.alloc(12);
+  assert.equal(open().names.filter(response, ENDS), response);
+});
+
+test('a blocked name is refused without a report if its client has ended', () => {
+  const names = new BlockedNames(
+    sketchOf<ConstructorParameters<typeof BlockedNames>[0]>({
+      datapath: { endpoints: { withAddress: () => undefined } },
+      publish: () => assert.fail('a flow needs an endpoint'),
+    }),
+  );
+  names.use(() => 'ads');
+  assert.equal(describeResponse(names.refuse(queryFor('ads.test'), ENDS)!), 'ads.test NXDOMAIN');
 });

@@ -1,7 +1,7 @@
 /** Which server answers a container's UDP query, and what happens while servers are slow or labels unknown. */
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { createServer } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
@@ -144,4 +144,25 @@ test('a datagram without a header or a source port is ignored, and closing frees
   dns.close();
   assert.deepEqual([reported, sockets.server.listening], [[], false]);
   assert.throws(() => sockets.datagrams.address(), { code: 'ERR_SOCKET_DGRAM_NOT_RUNNING' });
+});
+
+test('a blocked name is refused, unless it is that of a container or a service', (context) => {
+  const local: boolean[] = [];
+  const refuseBlocked: ContainerDnsOptions['refuseBlocked'] = (query, _client, isLocal) => {
+    local.push(isLocal());
+    return isLocal() ? undefined : responseTo(query, [], 5);
+  };
+  const { ask, replies } = open(context, { refuseBlocked, isOfDocker: (name) => name === 'db' });
+  for (const name of ['ads.test', 'web', 'db']) ask(name);
+  assert.deepEqual(local, [false, true, true]);
+  assert.deepEqual(replies.slice(0, 2), ['ads.test REFUSED', 'web 10.0.0.9']);
+});
+
+test('a name without a dot that a rule allows goes to the upstream server, although Docker may know it', async (context) => {
+  const { rules, asked } = deferredRules();
+  const socket = Object.assign(new EventEmitter(), { connect: () => {}, send: () => {}, close: () => {} });
+  const options = { docker: HOST, hasUnknownNames: () => true, openDatagrams: () => socket };
+  open(context, options, rules).ask('intranet');
+  await setImmediate();
+  assert.equal(asked.length, 1);
 });

@@ -167,3 +167,12 @@ test('a message without a header is returned, and not sent to a server', async (
   const message = withLength(Buffer.from('short'));
   assert.deepEqual([Buffer.concat(await client.end(message).toArray()), upstreams], [message, []]);
 });
+
+test('the second server is not asked if the first one answers', async (context) => {
+  const { client, upstreams, server } = await open(context, [ALLOWED, ALLOWED]);
+  client.end(QUERY);
+  (await server(0)).write(RESPONSE);
+  await once(upstreams[0]!.socket, 'close');
+  assert.equal(upstreams.length, 1);
+  assert.deepEqual(await responsesUntilEnd(client), [ANSWER]);
+});

@@ -4,9 +4,11 @@ import { createSocket, type Socket } from 'node:dgram';
 import { EventEmitter, once } from 'node:events';
 import { test, type TestContext } from 'node:test';
 import { monotonicClock } from '../../../base/core/index.ts';
+import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { until } from '../../../base/core/wait.test-support.ts';
 import { type DatagramOptions, DatagramProxy } from './datagrams.ts';
 import { ALLOWED, describeResponse, HOST, queryFor, responseTo } from './dns.test-support.ts';
+import type { Relay } from './relay.ts';
 
 const CLIENT = { address: '10.210.0.2', port: 4000 };
 
@@ -129,4 +131,15 @@ test('above 64 servers, those that have only refused are closed first, and then 
   assert.deepEqual(closed(), ['used0', 'used1', 'refusing', 'also refusing']);
   proxy.close();
   assert.deepEqual([sockets.length, closed().length], [68, 68]);
+});
+
+test('the query of a container without DNS rules is relayed, and its answer passes the block lists', (context) => {
+  const relay = sketchOf<Relay>({
+    send: (query, _ends, reply) => reply(responseTo(query)),
+    close: () => {},
+  });
+  const blockedNames = { refuse: () => undefined, filter: () => responseTo(queryFor('a.test'), [], 3) };
+  const { ask, sockets } = open(context, { rulesOf: () => undefined, relay, blockedNames });
+  ask('a.test', HOST);
+  assert.deepEqual(sockets[0]?.[1].sent, ['10.210.0.2:4000 a.test NXDOMAIN']);
 });

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { DropReason, EventType, PolicyDirection } from '../../../bpf/index.ts';
 import type { Endpoint } from '../../../network/datapath/index.ts';
-import { deniedQueryEvent } from './denied-query.ts';
+import { deniedQueryEvent, refusedEvent } from './denied-query.ts';
 
 test("a query is a drop for its name by the client's rules, and a denial of policy by the server's, unless it is audited", () => {
   const endpoint = sketchOf<Endpoint>({ endpointId: 1, owner: { identity: 300 } });
@@ -24,5 +24,19 @@ test("a query is a drop for its name by the client's rules, and a denial of poli
     1,
     DropReason.DROP_POLICY,
     PolicyDirection.DIRECTION_INGRESS,
+  ]);
+});
+
+test("a relayed connection is refused by the host firewall on its way in, or by the client's rules on its way out", () => {
+  const endpoint = sketchOf<Endpoint>({ endpointId: 1, owner: { identity: 300 } });
+  const client = { address: '10.0.0.1', port: 4000, protocol: 6, endpoint };
+  const verdicts = [true, false].map((isByFirewall) => {
+    const server = { address: '10.0.0.2', port: 80, identity: 1 };
+    const { reason, direction } = refusedEvent({ client, server }, isByFirewall);
+    return [reason, direction];
+  });
+  assert.deepEqual(verdicts, [
+    [DropReason.DROP_HOST_POLICY, PolicyDirection.DIRECTION_INGRESS],
+    [DropReason.DROP_POLICY, PolicyDirection.DIRECTION_EGRESS],
   ]);
 });

@@ -154,3 +154,29 @@ test("a refused query is blamed on a server's rules only if those of the client 
   assert.equal(denierOf('api.example', closed, HOST), `ingress ${LOCAL}:5353`);
   assert.equal(denierOf('other.example', closed), `egress ${LOCAL}:53`);
 });
+
+test("a client on a bridge may ask a bridge's server itself, since Docker then decides, and no other client may", () => {
+  const isAllowed = (bridged: number[], server: string): boolean => {
+    const { rules, endpoints } = rig({ rule: LEARN });
+    Object.assign(endpoints[1]!, { addresses: [FOREIGN] });
+    for (const at of bridged) Object.assign(endpoints[at]!, { isBridged: true });
+    return rules.of(CLIENT, server, UDP)!.isAllowed('api.example');
+  };
+  assert.deepEqual([isAllowed([0], INSIDE), isAllowed([], INSIDE)], [true, false]);
+  assert.deepEqual([isAllowed([], FOREIGN), isAllowed([1], FOREIGN), isAllowed([0, 1], FOREIGN)], [true, false, true]);
+});
+
+test('Docker forwards nothing to the outside for a client on an internal bridge', () => {
+  const { at, endpoints } = rig({ rule: LEARN, noWorld: true });
+  Object.assign(endpoints[0]!, { isBridged: true });
+  assert.equal(at(OUTSIDE).isAllowed('api.example'), false);
+});
+
+test('a query that a server would accept is blamed on the client, if its network has no way there', () => {
+  const { at, denied } = rig({ rule: LEARN, noWorld: true });
+  for (const server of [OUTSIDE, HOST]) at(server).onDenied?.('api.example', { port: 40_000, protocol: UDP });
+  assert.deepEqual(
+    denied.map(({ direction }) => direction),
+    ['egress', 'egress'],
+  );
+});

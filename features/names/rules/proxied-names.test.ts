@@ -119,3 +119,8 @@ test('a query fails if no synthetic address is left, and the exception * leaves 
   assert.equal(addresses(['*']), undefined);
   assert.deepEqual(await addresses([])?.then((found) => [found]), [undefined]);
 });
+
+test('a name that is only in a deny rule gets no synthetic address', async () => {
+  const denying: Rule = { endpointSelector: {}, egressDeny: [{ toFQDNs: [{ matchName: 'a.example' }] }] };
+  assert.equal(await resolve('a.example', [], [denying]), 'by the server');
+});
