@@ -352,3 +352,27 @@ test('fuzzing: a damaged body gets one safe line, and never has an operation tha
   );
   fc.assert(property, { numRuns: sized(2_000, 200_000) });
 });
+
+test('JSON that is no object has a problem that says what was expected', () => {
+  assertProblems([
+    ['null', 'neither one GraphQL document'],
+    ['[1]', 'neither one GraphQL document'],
+    [[rpc('ping'), null], 'not JSON-RPC'],
+  ]);
+  assertProblems([['null', 'neither one GraphQL document']], { purpose: 'learn' });
+});
+
+test('one option without a plain name makes a push unreadable', () => {
+  const body = packets(`${update('refs/heads/a')}\0 push-options`) + packets('ci.skip', 'a b');
+  assertProblems([[body, 'option without a plain name']], PUSH);
+});
+
+test('the event of a review is found beside a null, in a variable without a default', () => {
+  const query = 'mutation($in: Input) { addPullRequestReview(input: $in) { id } }';
+  const variables = { in: { body: null, event: 'APPROVE' } };
+  assert.match(read({ query, variables }), /addPullRequestReview=APPROVE/i);
+});
+
+test('a state that is no string counts as any state, and only the fields that can decide get a value', () => {
+  assert.equal(read({ state: ['open'], title: 'closed' }, { purpose: 'fields' }), 'json: field state, field title');
+});

@@ -65,3 +65,31 @@ test('fuzzing: a damaged frame is answered or refused, and nothing else', () => 
   });
   fc.assert(property, { numRuns: sized(1_000, 100_000) });
 });
+
+test("the answer to a greeting has HAProxy's frame size, but no more than the checker takes", () => {
+  const sizeFor = (offer: string): string => {
+    const offered = offer === '' ? [] : [Buffer.from('\x0emax-frame-size'), hex(`03${offer}`)];
+    const answer = answerFrame(Buffer.concat([hex('01 00000001 0000'), ...offered]), answerY);
+    assert.equal(answer[0], 101);
+    return answer.toString('hex', answer.indexOf('size') + 'size'.length + 1, answer.indexOf('capab') - 1);
+  };
+  assert.equal(sizeFor('f08000'), 'f08000');
+  assert.equal(sizeFor(''), sizeFor('f0ffff7f'));
+});
+
+test('a string is read like binary data, and a value of another type or another kind of frame is refused', () => {
+  const withValue = (value: string): Buffer => hex(`03 00000001 0000 016d 01 0161 ${value}`);
+  answerFrame(withValue('08 0179'), (values) => {
+    assert.deepEqual(values.get('a'), Buffer.from('y'));
+    return {};
+  });
+  assert.throws(() => answerFrame(withValue('06 0179'), answerY), /type of a value/);
+  assert.throws(() => answerFrame(Buffer.from(NOTIFY).fill(2, 0, 1), answerY), /disconnects/);
+});
+
+test('an error of a connection only closes it', () => {
+  const connection = new Duplex({ read() {} });
+  serveSpop(connection, answerY);
+  connection.emit('error', new Error('reset'));
+  assert.equal(connection.destroyed, true);
+});

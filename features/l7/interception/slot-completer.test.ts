@@ -1,21 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { monotonicClock } from '../../../base/core/index.ts';
 import type { TlsFilter } from '../../../policy/index.ts';
 import { type RequestRecord, UNTRUSTED } from '../engine.ts';
-import {
-  ALL,
-  complete,
-  ENDS,
-  GET,
-  https,
-  KEY,
-  type NameClause,
-  namesIn,
-  recordOf,
-  completerOf,
-  slotOf,
-} from './slot-completer.test-support.ts';
-import type { SlotCompleter } from './slot-completer.ts';
+import { ALL, complete, completerOf, ENDS, GET, https, KEY, type NameClause, namesIn, recordOf, slotOf, sourcesOf } from './slot-completer.test-support.ts';
+import { IDLE_MS, MAX_NAMES, SlotCompleter } from './slot-completer.ts';
 
 test('names with equal rules share a site, and only the name of a secret gets it', async () => {
   const slot = await complete(completerOf(ALL), slotOf({ layers: [[https('*.example')]], secrets: ['key'] }));
@@ -180,4 +170,83 @@ test('after a secret has changed, reported records have neither its new value no
     recordsWith(`${VALUE} sk-5678`).map((record) => sites.report(record)),
     recordsWith('[secret] [secret]'),
   );
+});
+
+test('requests keep the certificate of a name when its wildcard is full, in every batch of records', async (context) => {
+  let now = 0;
+  context.mock.method(monotonicClock, 'now', () => now);
+  const names = Array.from({ length: MAX_NAMES }, (_, at) => `n${at}.example`);
+  const resolved = Object.fromEntries(names.map((name) => [name, ['192.0.2.1']]));
+  const sites = completerOf(resolved);
+  await complete(sites, slotOf({ layers: [[https('*.example')]] }));
+  for (const time of [0, IDLE_MS]) {
+    now = time;
+    for (const serverName of names) sites.report(recordOf({ kind: 'tls', serverName }, { serverName }));
+    await setImmediate();
+  }
+  resolved['new.example'] = ['192.0.2.1'];
+  assert.equal(sites.lacks('new.example'), false);
+  now += IDLE_MS;
+  assert.equal(sites.lacks('new.example'), true);
+});
+
+test('all resolved names are listed only at a review, and not at all while no slot needs them', async (context) => {
+  const sources = sourcesOf(ALL);
+  const listed = context.mock.method(sources.names, 'list').mock;
+  const sites = new SlotCompleter(sources);
+  await complete(sites, slotOf({ layers: [[{ rule: 1, match: 'a.example' }]] }));
+  assert.equal(listed.callCount(), 0);
+  const slot = slotOf({ layers: [[https('a.example')]] });
+  await complete(sites, slot);
+  await sites.complete([slot]);
+  assert.equal(listed.callCount(), 1);
+});
+
+test('an answer costs no lookup of addresses while no name is intercepted', async (context) => {
+  const sources = sourcesOf(ALL);
+  const sites = new SlotCompleter(sources);
+  await complete(sites, slotOf({ layers: [] }));
+  const asked = context.mock.method(sources.names, 'addressesOf').mock;
+  assert.deepEqual([sites.lacks('a.example'), asked.callCount()], [false, 0]);
+});
+
+test('a name goes on draining when its slot is completed again, and when the rules of the slot are removed', async () => {
+  const sites = completerOf(ALL);
+  await complete(sites, slotOf({ layers: [[https('a.example')]] }));
+  const planned = [slotOf({ layers: [[{ rule: 1, match: 'a.example' }]] })];
+  const draining = [{ name: 'a.example', addresses: ['192.0.2.1'] }];
+  sites.review();
+  await sites.complete(planned);
+  assert.deepEqual((await sites.complete(planned)).slots[0]?.draining, draining);
+  assert.deepEqual((await complete(sites, slotOf({ layers: [] }))).draining, draining);
+});
+
+test('a name that a released slot still intercepts does not drain', async () => {
+  const sites = completerOf(ALL);
+  await complete(sites, slotOf({ layers: [[https('a.example')]] }));
+  assert.equal((await complete(sites, slotOf({ layers: [] }))).draining, undefined);
+});
+
+test('a rule on plain HTTP gets the value of its secret', async () => {
+  const headerMatches = [{ name: 'x', secret: { name: 'plain' } }];
+  const filter = { kind: 'http' as const, layers: [[{ rule: 1, match: { headerMatches } }]] };
+  const sites = completerOf({}, [{ name: 'plain', value: 'sesame' }]);
+  const slot = await complete(sites, { number: 1, kind: 'http', egress: { filter, isAudited: false } });
+  assert.match(JSON.stringify(slot), /"value":"sesame"/);
+});
+
+test('an intercepted name outside every wildcard is listed, so that it cannot pass at another address', async () => {
+  const resolved = { 'a.example': ['192.0.2.1'], 'a.test': ['192.0.2.2'] };
+  const layers = [[https('*.example'), https('*.test'), { rule: 2, match: 'b.test' }]];
+  const slot = await complete(completerOf(resolved), slotOf({ layers }));
+  assert.deepEqual(slot.intercepted, ['*.example', 'a.test']);
+});
+
+test('no certificate is signed for a name whose rules lack their secret', async (context) => {
+  const sources = sourcesOf(ALL, []);
+  const signed = context.mock.method(sources.authority, 'certificateFor').mock;
+  const clause = https('a.example');
+  const inside = { ...clause.inside!, originatingTLS: { name: 'missing' } };
+  const slot = await complete(new SlotCompleter(sources), slotOf({ layers: [[{ ...clause, inside }]] }));
+  assert.deepEqual([namesIn(slot), signed.callCount()], [[], 0]);
 });
