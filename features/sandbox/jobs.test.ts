@@ -157,3 +157,21 @@ test('the first start of the latest container of each name is known, for the 5,0
   for (let at = 1; at < 5000; at++) add(`job${at}`, '5');
   assert.deepEqual([names().length, names()[0]], [5000, 'a']);
 });
+
+test('a job whose container has not started yet kills nothing', async (context) => {
+  const [table, kill] = [new JobTable(new FakeRecords()), context.mock.fn(async () => true)];
+  await table.add({ name: 'box', ...ENDED });
+  const jobs = new Jobs({ endpoints: new Containers(), docker: { kill } }, table, () => {});
+  await jobs.review();
+  assert.deepEqual([kill.mock.callCount(), jobs.isIdle], [0, false]);
+});
+
+test('a job waits until Docker has told the ID of its container', async () => {
+  const { endpoints, table, jobs, events } = start();
+  await table.add({ name: 'box', ...ENDED });
+  const box = endpoints.run('box', 2, { containerId: '' });
+  await jobs.review();
+  box.containerId = 'id-box';
+  await jobs.review();
+  assert.deepEqual(events, ['stopped box id-box']);
+});

@@ -48,3 +48,7 @@ test('a port is not relayed if it is denied, or if the proxy has to check its re
     );
   assert.deepEqual([1, 2, 3, 4].filter(isRelayed), [1]);
 });
+
+test('a connection that is allowed only with rules on requests is not relayed directly', () => {
+  assert.equal(mayRelay({ verdict: 'allowed', requestRules: [{}] }), false);
+});

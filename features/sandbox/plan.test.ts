@@ -370,3 +370,59 @@ test('the plan has the names that get a secret, for the learner', async () => {
     '*.a.example',
   ]);
 });
+
+test('a denied name is refused beside `all` and beside a denial for the host, and a wrong one by its line', async () => {
+  const deny = ['host:22', 'a.example'];
+  await assert.rejects(plan({ allow: ['all'], deny }), /with --allow all, a program can reach/);
+  const ruleFiles = [{ path: 'rules', text: 'unwanted a.example:99999' }];
+  await assert.rejects(plan({ ruleFiles }), { message: /^rules:1/ });
+});
+
+test('a name that only begins like localhost is an ordinary name', async () => {
+  const { labels } = await plan({ allow: ['localhost.example:80'] });
+  assert.deepEqual([labels['weir.egress'], labels['weir.localhost']], ['localhost.example:80', undefined]);
+});
+
+test('a secret causes no warning beside limits on another site, or beside all names without limits', async () => {
+  for (const allow of ['c.example:443 GET', '*:443'])
+    assert.deepEqual((await plan({ allow: [allow], secrets: ['two'] })).warnings, [], allow);
+});
+
+test('only an entry with the host and the port 22 keeps the SSH remotes of git', async () => {
+  const isRewritten = async (allow: string): Promise<boolean> =>
+    'GIT_CONFIG_PARAMETERS' in (await plan({ secrets: ['git'], allow: [allow] })).variables;
+  for (const allow of ['other.example:22', 'git.example', 'git.example:20-30'])
+    assert.equal(await isRewritten(allow), true, allow);
+});
+
+test("git's settings of a sandbox are added to those of its image once, and only if it has any", async () => {
+  const settingsOf = async (secrets: string[], ...environment: string[]): Promise<string | undefined> =>
+    (await plan({ secrets, image: 'i' }, withImage({ environment }))).variables['GIT_CONFIG_PARAMETERS'];
+  const own = (await plan({ secrets: ['git'] })).variables['GIT_CONFIG_PARAMETERS'];
+  assert.equal(await settingsOf(['git'], 'A=1'), own);
+  assert.equal(await settingsOf(['git'], 'A=1', `GIT_CONFIG_PARAMETERS='a.b=c' ${own}`), `'a.b=c' ${own}`);
+  assert.equal(await settingsOf([], "GIT_CONFIG_PARAMETERS='a.b=c'"), undefined);
+});
+
+test('git gets no settings for a wildcard, which is no host', async () => {
+  const secret = { name: 'wild', names: ['*.git.example'], header: { ...BEARER, user: 'me' } };
+  const { variables } = await plan({ secrets: ['wild'] }, { secrets: { require: () => secret } });
+  assert.equal(variables['GIT_CONFIG_PARAMETERS'], undefined);
+});
+
+test('the files of presets are read only for a sandbox that has one', async (context) => {
+  const parts = labelRules();
+  const refreshed = context.mock.method(parts.presets, 'refresh').mock;
+  await plan({ allow: ['a.example:443'] }, parts);
+  assert.equal(refreshed.callCount(), 0);
+});
+
+test('the roots of a few images are kept, but not those of any number', async (context) => {
+  const imageFiles = context.mock.fn(async () => []);
+  const sources = { docker: { imageFiles }, authority: { trustFolderWith: () => '' } };
+  const images = Array.from({ length: 2_000 }, () => ({ id: randomUUID(), labels: {}, environment: [] }));
+  for (const image of [...images.slice(0, 2), images[0]]) await trustFolderFor(sources, image);
+  assert.equal(imageFiles.mock.callCount(), 2);
+  for (const image of [...images, images[0]]) await trustFolderFor(sources, image);
+  assert.equal(imageFiles.mock.callCount(), images.length + 1);
+});

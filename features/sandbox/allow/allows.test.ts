@@ -1,136 +1,16 @@
 /** What `weir allow` puts into force and stores, what it refuses, and which connections it ends. */
 import assert from 'node:assert/strict';
-import { test, type TestContext } from 'node:test';
-import { type api, Listeners, UserError } from '../../../base/core/index.ts';
-import { FakeRecords } from '../../../network/endpoint/host.test-support.ts';
-import type { RequestRecord } from '../../l7/index.ts';
-import { Containers, labelRules } from '../host.test-support.ts';
-import { AllowTable } from './allow-table.ts';
-import { Allows } from './allows.ts';
-import type { Trace } from './checks.ts';
+import { test } from 'node:test';
+import { type api, UserError } from '../../../base/core/index.ts';
+import { Presets } from '../../../policy/index.ts';
+import { Containers } from '../host.test-support.ts';
+import { expanded } from './checks.ts';
+import { get, Host, OF_A, OF_B, UNNAMED } from './host.test-support.ts';
 import { runningContainer } from './running-container.ts';
 
 const [A, B] = ['a.example:443', 'b.example:443'];
 const REFUSED = { code: 'ALLOW_REFUSED' };
 const rulesOf = ({ allows }: api.ContainerAllows): string[] => allows.map(({ rule }) => rule);
-
-type End = RequestRecord['client'];
-/** The first two addresses have the names a.example and b.example. */
-const [OF_A, OF_B, UNNAMED] = ['192.0.2.1', '192.0.2.2', '192.0.2.3'];
-
-/** The container `box` has egress rules, which allow the path /ok. */
-class Host {
-  readonly records = new FakeRecords();
-  readonly table = new AllowTable(this.records);
-  readonly containers = new Containers();
-  readonly box = this.containers.run('box', 2);
-  readonly config = { policyLabels: 'on' as 'on' | 'off' };
-  readonly redirect = { path: 'proxy' as string | undefined };
-  readonly onRequest = new Listeners<[RequestRecord]>();
-  readonly rules = labelRules((rules) => this.requireProxy(JSON.stringify(rules)));
-  /** The sets of rules on requests, by identity. */
-  readonly sets = new Map<number, number[]>();
-  readonly sockets = { proxy: new Map<number, [End, End]>(), 'sandbox 2': new Map<number, [End, End]>() };
-  /** The items of `box` that the programs have, and those that the proxy has. */
-  inForce: readonly string[] = [];
-  ofProxy: readonly string[] = [];
-  former: { identity: number } | undefined;
-  now = Date.parse('2030-01-01T00:00:00Z');
-  requireProxy = (_rules: string): void => {};
-  trace: Trace = ({ request }) => ({
-    verdict: request === undefined || request.path === '/ok' ? 'allowed' : 'denied',
-    reason: 'no rule',
-  });
-  isProtected = false;
-  /** When the timer ends an allow if no agent runs. */
-  deadline = NaN;
-  allEndpoints: api.ClusterEndpoints = { endpoints: [], unavailable: [] };
-  readonly allows = this.#open();
-
-  constructor(context: TestContext) {
-    const { now } = Date;
-    Date.now = () => this.now;
-    context.after(() => void (Date.now = now));
-  }
-
-  /** Returns the items that the next agent would restore. */
-  async stored(): Promise<string[]> {
-    const table = new AllowTable(this.records);
-    await table.load();
-    return table.all().flatMap(({ allows }) => allows.map(({ rule }) => rule));
-  }
-
-  /** Opens a connection from a port, and reports its requests. */
-  connect(port: number, address: string, ...requests: Partial<RequestRecord>[]): void {
-    const [client, server] = [
-      { address: port < 100 ? this.box.ipv4 : '10.210.0.9', port },
-      { address, port: 443 },
-    ];
-    this.sockets.proxy.set(port, [server, client]);
-    this.sockets['sandbox 2'].set(port, [client, server]);
-    const common = { time: 0, client, server, verdict: 'allowed', direction: 'egress', rule: 1 } as const;
-    for (const each of requests) this.onRequest.emit({ ...common, ...get('/ok'), ...each });
-  }
-
-  /** The ports of the connections that are open, at both ends. */
-  get open(): number[] {
-    assert.deepEqual([...this.sockets['sandbox 2'].keys()], [...this.sockets.proxy.keys()]);
-    return [...this.sockets.proxy.keys()];
-  }
-
-  #open(): Allows {
-    const redeclare = (): void => {
-      const items = this.rules.policyLabels.allows.get('id-box') ?? [];
-      if (items.includes('large.example:443')) throw new Error('the map is full');
-      this.inForce = items;
-    };
-    const enforcement = {
-      ...{ redeclare, enforced: (identity: number) => ({ egress: identity !== 309 }) },
-      requests: { setsOf: (identity: number) => this.sets.get(identity) ?? [] },
-    };
-    const list = () => [
-      {},
-      ...this.containers.all.map((owner) => ({ owner: { ...owner, former: this.former } })),
-    ];
-    return new Allows(
-      {
-        ...{
-          ...this.rules,
-          config: this.config,
-          endpoints: this.containers,
-          trace: (query) => this.trace(query),
-        },
-        datapath: { enforcement, endpoints: { list } },
-        isProtected: () => this.isProtected,
-        setDeadline: (time) => void (this.deadline = time),
-        allEndpoints: async () => this.allEndpoints,
-        traceInCluster: async (query) => this.trace(query),
-        redirect: this.redirect,
-        requests: { onRequest: this.onRequest, settled: async () => void (this.ofProxy = this.inForce) },
-        files: {
-          proxyVariables: () =>
-            new Map([['id-box', [{ variable: 'HTTP_PROXY', host: 'proxy.example', port: 3128 }]]]),
-        },
-        learnedNames: {
-          list: () => [
-            { address: OF_A, name: 'a.example' },
-            { address: OF_B, name: 'b.example' },
-          ],
-        },
-        runtime: { namespaceOf: (sandbox) => (sandbox === 'sandbox 2' ? sandbox : undefined) },
-        endConnections: (namespace, shouldEnd) => {
-          const [, sockets] = Object.entries(this.sockets).find(([name]) => name === namespace)!;
-          for (const [port, ends] of sockets) if (shouldEnd(...ends)) sockets.delete(port);
-        },
-      },
-      this.table,
-    );
-  }
-}
-
-function get(path: string, fields: Partial<RequestRecord> = {}): Pick<RequestRecord, 'request'> {
-  return { request: { kind: 'http', method: 'GET', path, host: 'a.example', headers: [] }, ...fields };
-}
 
 test('an allow is in force and stored, under an identity of its container, until it is removed', async (context) => {
   const host = new Host(context);
@@ -418,4 +298,79 @@ test('suspending takes only timed allows out of force, and keeps them stored', a
   await host.allows.add('box', { rules: [B], seconds: 60 });
   await host.allows.suspendTimed();
   assert.deepEqual([host.ofProxy, await host.stored()], [[A], [A, B]]);
+});
+
+test('the timer for a stopped agent follows the first allow that is left', async (context) => {
+  const host = new Host(context);
+  await host.allows.add('box', { rules: [A], seconds: 5 });
+  await host.allows.add('box', { rules: [B], seconds: 60 });
+  host.now += 5_000;
+  await host.allows.review();
+  assert.equal(host.deadline, host.now + 55_000);
+});
+
+test('suspending ends no connection of a container without timed allows', async (context) => {
+  const host = new Host(context);
+  await host.allows.add('box', { rules: [A] });
+  host.connect(1, UNNAMED);
+  await host.allows.suspendTimed();
+  assert.deepEqual(host.open, [1]);
+});
+
+test('a running container cannot start to learn, and presets are read only for an entry that has one', async (context) => {
+  const host = new Host(context);
+  const refreshed = context.mock.method(host.rules.presets, 'refresh').mock;
+  await assert.rejects(host.allows.add('box', { rules: ['* learn'] }), /cannot start to learn/);
+  assert.equal(refreshed.callCount(), 0);
+});
+
+test('an allow gets no warning if its sample cannot be traced, nor for what its preset does not want', async (context) => {
+  const host = new Host(context);
+  const preset = { name: 'tool', path: 'tool.txt', text: `${A}\nunwanted logs.example` };
+  assert.deepEqual(
+    expanded({ presets: { ...host.rules.presets, current: new Presets([preset]) } }, ['@tool']),
+    [A],
+  );
+  host.trace = () => {
+    throw new UserError('ENDPOINT_NOT_FOUND', 'it has ended');
+  };
+  assert.deepEqual((await host.allows.add('box', { rules: [A] })).warnings, []);
+});
+
+test('a request in progress is traced with its operations and its server name, if it has any', async (context) => {
+  const host = new Host(context);
+  await host.allows.add('box', { rules: [A] });
+  const traced: unknown[] = [];
+  host.trace = ({ request }) => (traced.push(request), { verdict: 'allowed', reason: '' });
+  const plain = { method: 'POST', path: '/mcp', host: 'a.example' };
+  const request = { ...plain, kind: 'http' as const, headers: [] };
+  const body = { kind: 'mcp' as const, operations: ['tool search'] };
+  host.connect(1, OF_A, { request: { ...request, body }, serverName: 'a.example' });
+  host.connect(2, OF_A, { request: { ...request, body: { problem: 'too large' } }, reason: 'audited' });
+  await host.allows.remove('box', []);
+  assert.deepEqual(traced, [{ ...plain, operations: 'tool search', serverName: 'a.example' }, plain]);
+  assert.deepEqual(host.open, [1, 2]);
+});
+
+test('a removal keeps a connection whose handshake was denied with a reason, and reports a bug of the trace', async (context) => {
+  const host = new Host(context);
+  await host.allows.add('box', { rules: [A, B] });
+  host.connect(1, OF_A, { request: { kind: 'tls', serverName: '' }, verdict: 'denied', reason: 'no name' });
+  await host.allows.remove('box', [A]);
+  assert.deepEqual(host.open, [1]);
+  host.connect(2, OF_B, get('/ok'));
+  host.trace = () => assert.fail('a bug');
+  await assert.rejects(host.allows.remove('box', [B]), /a bug/);
+});
+
+test('of more than 10,000 connections, that with the oldest request counts as unknown and is ended', async (context) => {
+  const host = new Host(context);
+  await host.allows.add('box', { rules: [A] });
+  for (const port of [1, 2, 1]) host.connect(port, OF_A, get('/ok'));
+  const common = { ...get('/ok'), time: 0, verdict: 'allowed', direction: 'egress', rule: 1 } as const;
+  const server = { address: OF_B, port: 443 };
+  for (let port = 10_001; port < 20_000; port++)
+    host.onRequest.emit({ ...common, server, client: { address: host.box.ipv4, port } });
+  await host.allows.remove('box', []);
+  assert.deepEqual(host.open, [1]);
 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type api, HostError } from '../../../base/core/index.ts';
+import { type api, HostError, UserError } from '../../../base/core/index.ts';
 import { serverWarnings, type Sources } from './server-warnings.ts';
 
 function service(id: number, containerName: string): api.Endpoint {
@@ -52,4 +52,13 @@ test('an allow says which hosts it could not ask about their servers', async () 
   };
   assert.match((await serverWarnings(sources, 'shop-web-1', ['cache:6379'])).join(), /h3 is silent.*host h2/);
   assert.deepEqual(await serverWarnings(sources, 'shop-web-1', ['a.example:443']), []);
+});
+
+test('a server that has ended causes no warning, and a bug of the trace is not hidden', async () => {
+  const warningsWith = (reason: Error): Promise<string[]> =>
+    serverWarnings({ ...SOURCES, traceInCluster: () => Promise.reject(reason) }, 'shop-web-1', [
+      'cache:6379',
+    ]);
+  assert.deepEqual(await warningsWith(new UserError('ENDPOINT_NOT_FOUND', 'it has ended')), []);
+  await assert.rejects(warningsWith(new RangeError('a bug')), RangeError);
 });

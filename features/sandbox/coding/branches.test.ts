@@ -105,3 +105,41 @@ test("in place, the user's clone takes no new submodule, loses no commit, and fo
   assert.match(fetched(), /the sandbox is on no branch/);
   assert.equal(project.user(`${SUBJECT}; ${SUBJECT} other`), 'first\nother');
 });
+
+test('a branch replaces a commit that the user has merged, and gets another name if its own clashes', async (context) => {
+  const { project, fetched } = await started(context);
+  project.user('git update-ref refs/remotes/weir/fix HEAD; git update-ref refs/remotes/weir/deep/down HEAD');
+  project.inside(`git checkout -qb fix; ${COMMIT} fix; git branch deep`);
+  assert.match(fetched(), /^weir: new commits in weir\/deep-[\da-f]{7}\nweir: new commits in weir\/fix\n$/);
+});
+
+test('a sandbox stays where it is while the user is on no branch', async (context) => {
+  const { project } = await started(context);
+  project.user(`${COMMIT} second; git checkout -q --detach`);
+  assert.match(await project.start(), /^weir run/);
+  assert.equal(project.inside(SUBJECT), 'first');
+});
+
+test('in place, a sandbox starts again with a warning, keeps a submodule, and has no files of its own to lose', async (context) => {
+  const project = new Project(context);
+  project.user(
+    `mkdir sub; git update-index --add --cacheinfo 160000,$(git rev-parse HEAD),sub; ${COMMIT} sub`,
+  );
+  await project.start({ inPlace: true });
+  assert.match(await project.start({ inPlace: true }), /warning: with --in-place, the agent can change/);
+  await list(project.io, {});
+  assert.match(project.printed(), /stopped +in place /);
+  project.inside(`${COMMIT} own`);
+  fetch(project.io, project.saved.name);
+  assert.match(project.printed(), /your clone is now on main/);
+  await remove(project.io, project.saved.name, false);
+  assert.equal(existsSync(project.saved.path), false);
+});
+
+test('in place, a damaged sandbox does not start', async (context) => {
+  const { project } = await started(context, { inPlace: true });
+  project.inside('echo damaged >.git/HEAD');
+  project.user(`${COMMIT} second`);
+  await assert.rejects(project.start());
+  assert.doesNotMatch(project.printed(), /lacks your newest commits/);
+});

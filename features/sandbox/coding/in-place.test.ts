@@ -98,3 +98,13 @@ test("in a linked worktree, a read-only file leads to the sandbox's repository",
 test('a comma or a quote in a path adds no field to its mount', () => {
   assert.deepEqual(bind('/a,"b"', '/c'), ['--mount', 'type=bind,"source=/a,""b""",target=/c']);
 });
+
+test('hooks outside the folder need not exist, a deleted worktree is skipped, and a folder covers what is in it', () => {
+  assert.deepEqual(
+    protectedPaths(clone('git config core.hooksPath ../no-hooks; git worktree add -q gone; rm -r gone')),
+    [],
+  );
+  const project = clone(`mkdir hooks; touch hooks/settings
+    git config core.hooksPath hooks; git config include.path ../hooks/settings`);
+  assert.deepEqual(protectedPaths(project), [join(project, 'hooks')]);
+});

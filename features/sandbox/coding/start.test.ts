@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { test } from 'node:test';
+import { PrivateClone } from './clone.ts';
 import { changeKeptRules, withoutRules } from './kept-rules.ts';
+import { COPY_NEW } from './lfs.ts';
+import { fetch } from './manage.ts';
 import { Project } from './project.test-support.ts';
 
 const REMOTE = 'git remote add origin https://user:password@github.com/acme/shop.git';
@@ -144,4 +147,45 @@ test('the private clone follows another remote when the rules are reset', async 
   project.user(REMOTE);
   await project.start({ resetRules: true });
   assert.equal(project.inside('git remote get-url origin'), 'https://github.com/acme/shop.git');
+});
+
+test('the instructions have the rules of a file, but a device is not read for them', async (context) => {
+  const project = new Project(context);
+  project.user('echo a.test:443 >../rules');
+  await project.start({ rules: [`${project.home}/rules`, '/dev/weir-has-no-such-pipe'] });
+  assert.match(readFileSync(project.saved.file('instructions.md'), 'utf8'), /a\.test:443/);
+});
+
+test('the clone of a partial clone can get its missing files from the remote, and only one with LFS needs that', async (context) => {
+  const project = new Project(context);
+  project.user(`${REMOTE}; git config remote.origin.promisor true; git remote add local ../elsewhere`);
+  await project.start();
+  assert.equal(project.inside('git remote; git config remote.origin.promisor'), 'origin\ntrue');
+  assert.doesNotMatch(project.inside('git config --local --list'), /lfs/);
+});
+
+test('the clone of a project with files of LFS fails without git-lfs, and a fetch asks for its new files', async (context) => {
+  const project = new Project(context);
+  project.user('mkdir -p .git/lfs/objects');
+  await project.start();
+  assert.equal(project.inside('git config filter.lfs.required'), 'true');
+  const run = context.mock.method(PrivateClone.prototype, 'run', () => '').mock;
+  fetch(project.io, project.saved.name);
+  assert.equal(run.calls[0]?.arguments[0], COPY_NEW);
+});
+
+test('the command that stores the key of Copilot leaves api.github.com to a token that the sandbox has', async (context) => {
+  const project = new Project(context);
+  project.user(REMOTE);
+  await assert.rejects(project.start({ agent: 'copilot' }), /--for @copilot /);
+  project.secrets['github'] = 'api.github.com';
+  await assert.rejects(project.start({ agent: 'copilot' }), /--for @copilot-api /);
+  await assert.rejects(project.start({ agent: 'claude' }), /--for @\w/);
+});
+
+test('an image that was removed is built again for a fetch, and a build that fails is an error', async (context) => {
+  const project = new Project(context);
+  await project.start();
+  project.user(`sed -i 's/images) echo present;/build) exit 1 ;; images)/' ../docker`);
+  assert.throws(() => fetch(project.io, project.saved.name), /cannot build the image/);
 });
