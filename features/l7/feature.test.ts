@@ -9,7 +9,8 @@ import { Extensions } from '../../network/index.ts';
 import type { RequestEvent } from '../../observe/index.ts';
 import { compile, parsePolicy, type Rule } from '../../policy/index.ts';
 import type { RequestRecord } from './engine.ts';
-import { l7Feature, requestsSubsystem } from './feature.ts';
+import { l7Feature, loopbackProxySubsystem, requestsSubsystem } from './feature.ts';
+import { LoopbackProxy } from './loopback.ts';
 import { isRunning } from './process-record.ts';
 import { idleProcess, ManualSupervisor, temporaryFolder } from './process.test-support.ts';
 import { ownerOf, RequestsRig } from './requests.test-support.ts';
@@ -227,5 +228,20 @@ test('a clean-up ends all proxies, and a start without upstream-proxy the connec
   assert.deepEqual(
     processes.map(({ record }) => isRunning(record)),
     [false, false],
+  );
+});
+
+test('only HAProxy checks requests to localhost, and the end of a session closes its streams', async (context) => {
+  const { mock } = context.mock.method(LoopbackProxy.prototype, 'endStreams', () => {});
+  const onRequest = new Listeners<[RequestRecord]>();
+  for (const name of ['haproxy', 'envoy']) {
+    const inputs = { config: { runDir: temporaryFolder(context) }, proxyCheck: { engine: { name } } };
+    await loopbackProxySubsystem.open({ ...inputs, requests: { onRequest } } as never);
+  }
+  const ending = recordOf(GET, { endsStreams: true });
+  for (const record of [recordOf(GET), ending]) onRequest.emit(record);
+  assert.deepEqual(
+    mock.calls.map(({ arguments: [record] }) => record),
+    [ending],
   );
 });

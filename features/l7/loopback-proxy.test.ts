@@ -89,3 +89,20 @@ test("the end of a session closes only its client's other connections to that po
   };
   assert.deepEqual([endedBy('192.0.2.1'), endedBy('127.0.0.1')], [[], [1]]);
 });
+
+test('a session on the IPv6 loopback address ends too', async (context) => {
+  const { proxy, open } = await openProxy(context);
+  const other = open('fd00::2', 2);
+  const ends = { client: { address: 'fd00::2', port: 1 }, server: { address: '::1', port: 80 } };
+  proxy.endStreams(sketchOf<RequestRecord>(ends));
+  assert.equal(other.destroyed, true);
+});
+
+test('the end of a connection does not close the way for a later one with the same ports', async (context) => {
+  const { allowed, open, callBack } = await openProxy(context);
+  const [first] = [open('10.210.0.2', 4_000), open('10.210.0.2', 4_000)];
+  await once(first.destroy(), 'close');
+  const back = callBack('PROXY TCP4 10.210.0.2 127.0.0.1 4000 80\r\n');
+  await until('the proxy is admitted or refused', () => allowed.length > 0 || back.destroyed);
+  assert.equal(allowed.length, 1);
+});

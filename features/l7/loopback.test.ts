@@ -29,4 +29,5 @@ test('a port of localhost has a slot only for plain HTTP rules that the proxy ha
     [10],
   );
   assert.equal(loopbackSlot(datapath, { identity: 300, audit: true }, 1), 11);
+  assert.equal(loopbackSlot({ ...datapath, audit: true }, { identity: 300 }, 1), 11);
 });

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import { test } from 'node:test';
 import {
   CONNECTIONS_PER_CLIENT,
+  FIRST_PORT,
   Peer,
   produceFrame,
   responseTo,
@@ -206,4 +207,19 @@ test('a Kafka proxy that hangs with its old rules is replaced before new ones co
   process.kill(await rig.proxyPid(), 'SIGSTOP');
   await rig.engine.apply([slotOf([{ topic: 'topic2' }])]);
   assert.equal(await produce(new Peer(rig.connect()), 'topic2'), 'passed');
+});
+
+test('new rules do not count as applied if the Kafka proxy cannot listen for them', async () => {
+  await using rig = await KafkaRig.start();
+  await rig.engine.apply([PRODUCER]);
+  const port = FIRST_PORT + CONSUMER.number;
+  rig.background('proxy', [
+    process.execPath,
+    '-e',
+    `require('node:net').createServer().listen(${port}, '::1')`,
+  ]);
+  await until('the port is taken', async () =>
+    (await rig.attempt('proxy', ['ss', '-ltnH'])).stdout.includes(`:${port}`),
+  );
+  await assert.rejects(rig.engine.apply([PRODUCER, CONSUMER]), { code: 'PROXY_FAILED' });
 });

@@ -16,6 +16,7 @@ import { until } from '../../base/core/wait.test-support.ts';
 import { processBirth } from '../../base/kernel/index.ts';
 import { proxyComparisons } from '../../features/l7/index.ts';
 import {
+  idleProcess,
   ManualSupervisor,
   ProxyProcess,
   type ProxyProcessOptions,
@@ -266,4 +267,39 @@ test('a process that hangs is replaced by a comparison or by the next agent, and
     assert.match(proxy.problem ?? '', /^it stopped answering/);
   };
   await Promise.all([compared(), takenOver()]);
+});
+
+test('a proxy is ready only between its start and its end, and not while it is checked or has failed', async (context) => {
+  const { supervisor, open } = setUp(context);
+  const proxy = open();
+  const states = [proxy.isReady];
+  await proxy.start();
+  states.push(proxy.isReady);
+  const checked = supervisor.tick();
+  states.push(proxy.isReady);
+  await checked;
+  proxy.writeLater('rules', () => assert.fail('the disk is full'));
+  await assert.rejects(supervisor.tick(), /the disk is full/);
+  assert.deepEqual([...states, proxy.isReady], [false, true, false, false]);
+});
+
+test('a process that fits is kept, and no further one starts, if another one has missed its stop signal', async (context) => {
+  const { folder, start, deadlineOf } = setUp(context);
+  const options = { handOver: { flags: ['-x'], lingerMs: 0 } };
+  const { pid } = await start(options);
+  const { record, ended } = idleProcess(context, folder);
+  const proxy = await start(options);
+  assert.deepEqual([proxy.pid, await ended, deadlineOf(pid)], [pid, 'SIGTERM', undefined]);
+  assert.deepEqual(
+    readRecords(folder).flatMap((each) => (each.pid === record.pid ? [] : each.pid)),
+    [pid],
+  );
+});
+
+test('a start fails with the reason if the program that drops the privileges is missing', async (context) => {
+  const { folder, start } = setUp(context);
+  const { PATH } = process.env;
+  context.after(() => void Object.assign(process.env, { PATH }));
+  process.env['PATH'] = folder;
+  await assert.rejects(start(), { code: 'PROXY_FAILED', message: /setpriv/ });
 });

@@ -242,3 +242,13 @@ test('the status is a failure while the connector has ended, or the proxy is unr
   proxy.close();
   assert.equal(await status(true), `${FAILURE} the upstream proxy PROXY cannot be reached (ECONNREFUSED)`);
 });
+
+test('the addresses of hosts, of their containers and of local bridges are reached without the proxy', async (context) => {
+  const { resolve } = await start(context, await listen(context), undefined);
+  const { ipcache, overlay, uplinks } = datapath;
+  const sources = { ...ipcache.sources, host: ['12.0.0.1'] };
+  context.mock.getter(ipcache, 'sources', () => sources);
+  context.mock.method(overlay, 'list', () => new Map([['12.0.0.2', {}]]));
+  context.mock.method(uplinks, 'leadsInside', (address: string) => address === '12.0.0.3');
+  for (const last of [1, 2, 3]) assert.equal(await resolve(`at-12-0-0-${last}.example`), `12.0.0.${last}`);
+});

@@ -374,5 +374,8 @@ test('the event of a review is found beside a null, in a variable without a defa
 });
 
 test('a state that is no string counts as any state, and only the fields that can decide get a value', () => {
-  assert.equal(read({ state: ['open'], title: 'closed' }, { purpose: 'fields' }), 'json: field state, field title');
+  assert.equal(
+    read({ state: ['open'], title: 'closed' }, { purpose: 'fields' }),
+    'json: field state, field title',
+  );
 });

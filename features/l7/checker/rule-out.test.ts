@@ -85,6 +85,12 @@ test('nothing is ruled out for JSON that cannot be read to its end', () => {
 test('a value points to GraphQL or MCP only under the key at which servers look for it', () => {
   assertRuledOut(
     ['graphql', 'mcp'],
-    [['{"path":"tools/call"}'], ['{"text":"{ a }"}'], ['{"state":"persisted"}'], ['{"variables":[1]}'], ['[null]']],
+    [
+      ['{"path":"tools/call"}'],
+      ['{"text":"{ a }"}'],
+      ['{"state":"persisted"}'],
+      ['{"variables":[1]}'],
+      ['[null]'],
+    ],
   );
 });

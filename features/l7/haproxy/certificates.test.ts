@@ -143,3 +143,21 @@ test('a change succeeds after a failed one, and after an agent has left a transa
     [['first.pem', 'a.pem', 'c.pem'], 'key c\n'],
   );
 });
+
+test('a further name writes only its own key to the disk', async (context) => {
+  const [runtime, certificates] = [await Runtime.start(context), new Certificates()];
+  await apply(runtime, certificates, planOf('a', 'b'));
+  const { mock } = context.mock.method(runtime, 'write');
+  await apply(runtime, certificates, planOf('ac', 'b'));
+  assert.deepEqual(
+    mock.calls.map(({ arguments: [name] }) => name).filter((name) => name.endsWith('.pem')),
+    ['c.pem'],
+  );
+});
+
+test('a certificate that is refused without an open transaction aborts none', async (context) => {
+  const runtime = await Runtime.start(context);
+  runtime.refused = /^set ssl cert/;
+  await assert.rejects(apply(runtime, new Certificates(), planOf('a')), { code: 'PROXY_FAILED' });
+  assert.doesNotMatch(runtime.commands.join(), /abort/);
+});

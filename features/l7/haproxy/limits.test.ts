@@ -220,3 +220,31 @@ test('a handshake passes the denials only if none has its name, also one for som
     ['', ''],
   );
 });
+
+test('a slot that learns has the bodies of its POST requests read, and no other slot does', () => {
+  assert.deepEqual(
+    [{ isLearning: true } as const, {}].map((more) =>
+      resultsOf({ egress: http([[{}]], more) }).includes('learn'),
+    ),
+    [true, false],
+  );
+});
+
+test('the answer to a denied body lists the allowed operations, but no more than a thousand characters of them', () => {
+  const shownFor = (count: number): string => {
+    const operations = Array.from({ length: count }, (_, at) => `tool ${'a'.repeat(30)}${at}`);
+    const egress = http([[{ method: 'POST', path: '/mcp', body: { kind: 'mcp', operations } }]]);
+    return Buffer.from(resultsOf({ egress }).at(-1) ?? '', 'base64url').toString();
+  };
+  assert.match(shownFor(1), /^tool a+0$/);
+  assert.match(shownFor(50), /^tool .{995}\.\.\.$/);
+});
+
+test('a slot reports that its rules change too many headers', () => {
+  const headerMatches = Array.from({ length: 17 }, (_, at): HeaderMatch => ({
+    name: `x-${at}`,
+    value: 'a',
+    mismatch: 'ADD',
+  }));
+  assert.match(resultsOf({ egress: http([[{ headerMatches }]]) }).at(-1) ?? '', /they can name 16 headers/);
+});

@@ -81,3 +81,13 @@ test('a map is replaced as a whole after a change has failed, and in a process t
   await load(runtime, loaded, { 'http1.map': ['a'] });
   assert.deepEqual(runtime.maps.get('http1.map'), ['a']);
 });
+
+test('only the file of the names is written later, because a restarted agent reads the others', async (context) => {
+  const runtime = await Runtime.start(context);
+  const { mock } = context.mock.method(runtime, 'writeLater');
+  await load(runtime, new LoadedMaps(), { 'names.map': ['a'], 'http1.map': ['a'] });
+  assert.deepEqual(
+    mock.calls.map(({ arguments: [name] }) => name),
+    ['names.map'],
+  );
+});

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Listeners } from '../../../base/core/index.ts';
+import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { ownerOf, RequestsRig, TLS } from '../requests.test-support.ts';
-import { ExpectedNames, MAX_EXPECTED } from './expected-names.ts';
+import { ExpectedNames, followListedNames, MAX_EXPECTED } from './expected-names.ts';
 import { sourcesOf } from './slot-completer.test-support.ts';
 
 /** Starts with a proxy, and notes the certificates that it is to expect in each update. */
@@ -72,4 +74,35 @@ test('preparing stops while the authority cannot sign', async () => {
   const certificateFor = (): Promise<string> => Promise.reject(new Error('damaged'));
   const names = new ExpectedNames({ ...sourcesOf({}).authority, certificateFor });
   assert.deepEqual([await names.advance(['a']), names.certificates.size], [false, 0]);
+});
+
+test('a name that is gone is a change, although the authority cannot sign the next one', async () => {
+  const authority = sourcesOf({}).authority;
+  const names = new ExpectedNames(authority);
+  await names.advance(['a']);
+  authority.certificateFor = () => Promise.reject(new Error('damaged'));
+  assert.deepEqual([await names.advance(['b']), names.certificates.size], [true, 0]);
+});
+
+test('no certificate is prepared while the proxy refuses its rules', async (context) => {
+  const [rig, listed] = [new RequestsRig(context), [] as string[]];
+  await started(rig, listed);
+  rig.http.before = () => assert.fail('no room');
+  await rig.datapath.enforce({ 1: TLS, 2: TLS }).catch(() => undefined);
+  const { mock } = context.mock.method(rig.sources.authority, 'certificateFor');
+  listed.push('a');
+  await rig.supervisor.tick().catch(() => undefined);
+  assert.equal(mock.callCount(), 0);
+});
+
+test('the names of a container are listed once for each policy, and an endpoint without one has none', (context) => {
+  const [onApplied, hasNames] = [new Listeners(), context.mock.fn(() => false)];
+  const endpoints = [{}, { owner: ownerOf(1) }];
+  const listed = followListedNames(
+    sketchOf<Parameters<typeof followListedNames>[0]>({
+      endpoints: { list: () => endpoints },
+      enforcement: { onApplied, hasNames },
+    }),
+  );
+  assert.deepEqual([listed(), listed(), hasNames.mock.callCount()], [[], [], 1]);
 });

@@ -68,3 +68,13 @@ test('hides a value that only one operation in a body has, and leaves a record w
   const plain = recordWith('search');
   assert.equal(values.hide(plain), plain);
 });
+
+test('hides a value in the path of a request whose body is unreadable', () => {
+  const values = new HiddenValues();
+  values.set(['hush']);
+  const requestTo = (path: string): Request => ({
+    ...{ kind: 'http', method: 'POST', host: 'a.example', path, headers: [] },
+    body: { problem: 'too large' },
+  });
+  assert.deepEqual(values.hide({ ...RECORD, request: requestTo('/hush') }).request, requestTo('/[secret]'));
+});

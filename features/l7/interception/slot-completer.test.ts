@@ -4,7 +4,20 @@ import { setImmediate } from 'node:timers/promises';
 import { monotonicClock } from '../../../base/core/index.ts';
 import type { TlsFilter } from '../../../policy/index.ts';
 import { type RequestRecord, UNTRUSTED } from '../engine.ts';
-import { ALL, complete, completerOf, ENDS, GET, https, KEY, type NameClause, namesIn, recordOf, slotOf, sourcesOf } from './slot-completer.test-support.ts';
+import {
+  ALL,
+  complete,
+  completerOf,
+  ENDS,
+  GET,
+  https,
+  KEY,
+  type NameClause,
+  namesIn,
+  recordOf,
+  slotOf,
+  sourcesOf,
+} from './slot-completer.test-support.ts';
 import { IDLE_MS, MAX_NAMES, SlotCompleter } from './slot-completer.ts';
 
 test('names with equal rules share a site, and only the name of a secret gets it', async () => {

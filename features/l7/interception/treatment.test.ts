@@ -12,3 +12,11 @@ test('the treatment of a name is computed once, and again when a secret is for o
   assert.equal(treat('a.example'), treat('a.example'));
   assert.deepEqual([treat('a.example').action, treat('b.example').action], ['open', 'pass']);
 });
+
+test('a container cannot fill the memory with the treatments of names', () => {
+  const filter: TlsFilter = { kind: 'tls', layers: [] };
+  const secrets = new SecretValues(sourcesOf({}).secrets);
+  const first = knownTreatment(filter, 'a.example', secrets);
+  for (let at = 0; at < 1_024; at++) knownTreatment(filter, `n${at}.example`, secrets);
+  assert.notEqual(knownTreatment(filter, 'a.example', secrets), first);
+});

@@ -287,3 +287,8 @@ test('a request has the topics that it names, any topic for a name that is missi
 test('the response to a version of ApiVersions that does not exist passes unread', () => {
   assert.deepEqual(planRequest(OPEN, withVersion(requestFrame(18, 0, {}), -1)).expected, { correlation: 7 });
 });
+
+test('a request for the metadata of all topics is forwarded as one for all', () => {
+  const request = requestFrame(3, 1, { topics: null });
+  assert.deepEqual(planRequest(CONSUMER, request).forward, request);
+});
