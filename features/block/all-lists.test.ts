@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { appendFileSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { AllLists } from './all-lists.ts';
@@ -204,4 +204,22 @@ test('the options of addresses work for an import without domains, and not for d
   await all.add('b', ['ads.test']);
   await assert.rejects(all.delete('b', ['ads.test'], { rollbackSeconds: 60 }), INVALID);
   assert.deepEqual((await all.add('b', ['@@||mine.ads.test^'])).warnings, []);
+});
+
+test('a change of only domains leaves the addresses alone, even if their file is damaged', async (context) => {
+  const { host } = await startHost(context);
+  mkdirSync(host.folder, { recursive: true });
+  for (const name of ['a.list', '_exempt.list']) writeFileSync(join(host.folder, name), 'damaged');
+  const all = new AllLists(await host.start(), await DomainLists.open(scratchFolder(context)));
+  assert.equal((await all.add('a', ['a.test'])).added, 1);
+  assert.equal((await all.delete('a', ['a.test'])).removed, 1);
+  assert.deepEqual(await all.exempt('add', ['b.test']), ['b.test']);
+});
+
+test('no domain is deleted from a list whose domains cannot be read, and the status counts none of them', async (context) => {
+  const folder = scratchFolder(context);
+  writeFileSync(join(folder, 'a.domains'), 'damaged');
+  const { all } = await open(context, folder);
+  await assert.rejects(all.delete('a', ['a.test']), INVALID);
+  assert.doesNotMatch(all.status()?.message ?? '', /0 domains/);
 });

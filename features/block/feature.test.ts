@@ -61,3 +61,9 @@ test("CrowdSec's URL has nothing but a server and a path, and needs a key", () =
   assert.throws(() => check('http://api.example'), /need each other/);
   assert.throws(() => check(undefined, '/key'), /need each other/);
 });
+
+test('a file of an import needs a size and a name', async (context) => {
+  const call = { ...callWith([], A), id: 'a', query: { files: ['a'] }, body: () => Buffer.alloc(0) };
+  const routes = blockRoutes((await startHost(context)).lists);
+  await assert.rejects(async () => routes.importBlockList?.(call), /BYTES:NAME/);
+});

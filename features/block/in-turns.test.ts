@@ -3,8 +3,15 @@ import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { countTurns } from '../../base/core/turns.test-support.ts';
 import { Entries, FOREVER } from './entries.ts';
-import { changeInTurns, countWithoutInTurns, digestInTurns, SLICE } from './in-turns.ts';
-import { uniteInTurns, withoutInTurns } from './in-turns.ts';
+import { entriesOf } from './host.test-support.ts';
+import {
+  changeInTurns,
+  countWithoutInTurns,
+  digestInTurns,
+  SLICE,
+  uniteInTurns,
+  withoutInTurns,
+} from './in-turns.ts';
 import { parseList } from './parse/list.ts';
 import { MAPPED, type Prefix, prefixText } from './prefix.ts';
 
@@ -56,4 +63,17 @@ test('a file that is sorted in several parts has each of its entries once', asyn
   const prefixes = Array.from(multiples(3, SLICE), ([prefix]): Prefix => prefix).toReversed();
   const text = [...prefixes, ...prefixes.slice(0, 100)].map(prefixText).join('\n');
   assert.ok(isSame(await parseList({ name: 'a', chunks: [Buffer.from(text)] }, 100), THIRDS));
+});
+
+test('an operation that changes nothing returns the same set, so that the kernel needs no update', async () => {
+  const entries = entriesOf('20.0.0.1', '20.0.0.2');
+  for (const same of [
+    entries.union(Entries.NONE),
+    Entries.NONE.union(entries),
+    await uniteInTurns([Entries.NONE, entries]),
+  ])
+    assert.equal(same, entries);
+  const large = Entries.of(Array.from({ length: 2 * SLICE }, (_, at) => [0, 0, MAPPED, at, 128] as const));
+  assert.equal(await changeInTurns(large, (part) => part), large);
+  assert.equal(await withoutInTurns(large, large), Entries.NONE);
 });

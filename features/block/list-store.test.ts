@@ -375,3 +375,22 @@ test('the status names the devices with XDP, and warns only if none has it', asy
     'warning: 0 entries in 0 lists; tc instead of XDP on wg0: no driver',
   ]);
 });
+
+test('exemptions that cannot be saved are one warning', async (context) => {
+  const { host, lists } = await startHost(context);
+  await lists.add('a', [A]);
+  obstruct(host, '_exempt.list');
+  await lists.exempt('add', [B]);
+  assert.equal(lists.status()?.message?.match(/not saved yet/g)?.length, 1);
+});
+
+test('surroundings that cannot be saved are tried until that works', async (context) => {
+  const { host, lists } = await startHost(context);
+  await lists.add('a', [A]);
+  const free = obstruct(host, 'surroundings.json');
+  await lists.add('a', [B]);
+  await host.pass(60);
+  free();
+  await host.pass(600);
+  assert.deepEqual([lists.store.unsaved, filesOf(host)], [undefined, ['a.list', 'surroundings.json']]);
+});

@@ -288,3 +288,54 @@ test('a late import does not replace an own list whose only shared change was re
   }
   assert.equal(b.entries, 'own.test');
 });
+
+test('only a host with others mentions them, after a local change and about exemptions', async (context) => {
+  const { a } = await startCluster(context);
+  const outcomes = async (): Promise<unknown[]> => {
+    const routes = blockRoutes(a.all, a.others);
+    const call = { ...callWith([]), id: 'l', query: { rollbackSeconds: 60 } };
+    const { otherHosts } = await routes.editBlockList!({ ...call, body: () => ({ add: ['20.0.0.1'] }) });
+    const warnings = await routes.listBlockExemptionWarnings!({
+      ...call,
+      id: undefined,
+      query: {},
+      body: () => undefined,
+    });
+    return [otherHosts?.length, warnings.length];
+  };
+  assert.deepEqual(await outcomes(), [1, 1]);
+  a.peers.clear();
+  assert.deepEqual(await outcomes(), [undefined, 0]);
+});
+
+test('a host that has not confirmed a change is in the warnings at once, with the reason', async (context) => {
+  const { a } = await startCluster(context);
+  await a.run('add', 'a.test');
+  assert.match(a.others.warnings().join(), /^b has not confirmed .*\(down\)/);
+});
+
+test('a host is not up to date if it has missed a change while it was catching up', async (context) => {
+  const { a, b } = await startCluster(context);
+  await a.run('add', 'a.test');
+  b.isCutOff = false;
+  b.beforeChange = async () => {
+    b.isCutOff = true;
+    await a.run('add', 'b.test');
+  };
+  await a.others.catchUp();
+  b.isCutOff = false;
+  b.beforeChange = async () => {};
+  await a.others.catchUp();
+  assert.equal(b.entries, 'a.test b.test');
+});
+
+test('a late import does not replace an own list because another list is shared', async (context) => {
+  const { a, b, clock } = await startCluster(context);
+  await b.run('add', 'own.test', LOCAL);
+  clock.uptime += 1;
+  await a.run('add', 'other.test', {}, 'other');
+  await a.run('import', 'a.test');
+  b.isCutOff = false;
+  await a.others.catchUp();
+  assert.equal(b.entries, 'other.test own.test');
+});

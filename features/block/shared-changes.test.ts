@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readdirSync, rmSync } from 'node:fs';
+import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { ChangeLog, type SharedChange } from './change-log.ts';
@@ -97,4 +97,61 @@ test('a log without changes has no file, and a deleted file is written again', a
   rmSync(join(folder, 'changes.json'));
   await shared.log.save();
   assert.deepEqual(new ChangeLog(folder).current(), [changeAt(1, 'a')]);
+});
+
+test('a deletion with an end makes an earlier change pointless, and an import counts beyond its end', (context) => {
+  const log = new ChangeLog(scratchFolder(context));
+  const deletion = changeAt(2, 'a', { how: 'delete', expiresAt: 1 });
+  const imported: SharedChange = { id: '3-0', list: 'other', how: 'import', query: {}, expiresAt: 1 };
+  for (const change of [changeAt(1, 'a'), deletion, imported, changeAt(4, 'b', { expiresAt: 1 })])
+    log.add(change, NO_BODY);
+  assert.deepEqual([log.current(), log.current('other')], [[deletion, imported], [imported]]);
+});
+
+test('the refusal of a change is forgotten with that change, and no other is', (context) => {
+  const log = new ChangeLog(scratchFolder(context));
+  for (const change of [changeAt(1, 'a'), changeAt(2, 'b')]) {
+    log.add(change, NO_BODY);
+    log.state.refusals.set(change.id, 'lock-out');
+  }
+  log.add(changeAt(3, 'a', { how: 'delete' }), NO_BODY);
+  assert.deepEqual([...log.state.refusals.keys()], ['2-0']);
+});
+
+test('a stored change without a time is skipped', (context) => {
+  const folder = scratchFolder(context);
+  const changes = [changeAt(1, 'a', { id: 'damaged' }), changeAt(2, 'b')];
+  writeFileSync(join(folder, 'changes.json'), JSON.stringify({ changes }));
+  assert.deepEqual(new ChangeLog(folder).current(), changes.slice(1));
+});
+
+test('the log and the body of an import are not written again without need', async (context) => {
+  const folder = scratchFolder(context);
+  const log = new ChangeLog(folder);
+  const inodes = (): number[] => readdirSync(folder).map((name) => statSync(join(folder, name)).ino);
+  log.add({ id: '1-0', list: 'l', how: 'import', query: {} }, Buffer.from('a'));
+  await log.save();
+  const before = inodes();
+  await log.save();
+  assert.deepEqual(inodes(), before);
+  log.add(changeAt(2, 'b'), NO_BODY);
+  await log.save();
+  assert.equal(inodes()[0], before[0]);
+});
+
+test('only a late change gets the time that is left, and only if it has an end', async (context) => {
+  const seconds: unknown[] = [];
+  const shared = new SharedChanges(new ChangeLog(scratchFolder(context)), {
+    has: () => false,
+    apply: async ({ query }) => {
+      seconds.push(query.seconds);
+      return { list: 'l', entries: 0, added: 0, removed: 0, warnings: [] };
+    },
+  });
+  context.mock.method(Date, 'now', () => 0);
+  const timed = { expiresAt: 10_000, query: { seconds: 60 } };
+  await shared.receive(changeAt(1, 'a', timed), NO_BODY, false);
+  await shared.receive(changeAt(2, 'b', timed), NO_BODY, true);
+  await shared.receive(changeAt(3, 'c'), NO_BODY, true);
+  assert.deepEqual(seconds, [60, 10, undefined]);
 });

@@ -10,7 +10,13 @@ import * as kernel from '../../base/kernel/index.ts';
 import { BlockObject, metricSize } from '../../bpf/index.ts';
 // past the index: only the dropper uses the class
 import { EntryMap } from '../../features/block/dropper/entry-map.ts';
-import { file, scratchFolder, textsOf } from '../../features/block/host.test-support.ts';
+import {
+  entriesOf,
+  file,
+  scratchFolder,
+  stopClock,
+  textsOf,
+} from '../../features/block/host.test-support.ts';
 import { BlockLists, Dropper, loadAtBoot, StoredLists } from '../../features/block/index.ts';
 // past the index: the cleanup of the feature takes all settings of an agent
 import { liftLists } from '../../features/block/load-at-boot.ts';
@@ -265,6 +271,59 @@ describe('block lists', () => {
     ip('link set eth0-far mtu 1500');
     await host.refresh();
     assert.equal(lists.status()?.message, '0 entries in 0 lists; XDP on eth0');
+  });
+
+  test('a list for new inbound connections alone needs the program on the way out, and a group without entries needs none', async (context) => {
+    const host = new Host(context);
+    const lists = await host.start({ tcx: false });
+    await lists.add('in', [A], { inbound: true });
+    assert.equal(host.has('eth0', 'egress', false), true);
+    const surroundings = host.dropper.survey({ servers: [], networks: [], exempt: [] });
+    await host.dropper.enforce(new Map([[0, entriesOf()]]), [], surroundings);
+    assert.equal(existsSync(host.pins), false);
+  });
+
+  test('maps that were only read, or are written during a comparison, do not count as changed', async (context) => {
+    const host = new Host(context);
+    await (await host.start()).add('a', [A]);
+    await host.stop();
+    host.dropper.inForce();
+    assert.equal(await host.dropper.mapsDiffer(), false);
+    host.dropper.close();
+    const object = new BlockObject(join(host.pins, 'maps'));
+    context.after(() => object.close());
+    const map = new EntryMap(object.maps.prefix, object.maps.address);
+    assert.equal(await map.differs(), undefined);
+    map.read();
+    const differs = map.differs();
+    map.forget();
+    assert.equal(await differs, undefined);
+  });
+
+  test('a large map is compared only now and then', async (context) => {
+    const [host, clock] = [new Host(context), stopClock(context)];
+    const many = Array.from({ length: 11_000 }, (_, at) => `22.0.${at >> 8}.${at & 255}`);
+    await (await host.start()).import('a', file(many.join('\n')));
+    const map = kernel.BpfMap.openPinned(join(host.pins, 'maps/weir_block_address'))!;
+    context.after(() => map.close());
+    clock.uptime += 60;
+    assert.equal(await host.dropper.mapsDiffer(), false);
+    map.delete(Buffer.of(22, 0, 0, 5));
+    clock.uptime += 10;
+    assert.equal(await host.dropper.mapsDiffer(), false);
+    clock.uptime += 1;
+    assert.equal(await host.dropper.mapsDiffer(), true);
+  });
+
+  test('a device that is deleted during an update is no failure', async (context) => {
+    const host = new Host(context);
+    host.uplinks = [indexOf('eth1')];
+    await host.start();
+    const surroundings = host.dropper.survey({ servers: [], networks: [], exempt: [] });
+    ip('link delete eth1');
+    addDevice('eth1');
+    await host.dropper.enforce(new Map([[0, entriesOf(A)]]), [], surroundings);
+    await assertBlocked('eth0', [A]);
   });
 
   test('the boot blocks on the former devices before they have addresses, and the cleanup lifts that', async (context) => {

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { describeError, UserError } from '../../../base/core/index.ts';
 import { longTest } from '../../../base/core/long.test-support.ts';
+import { countTurns } from '../../../base/core/turns.test-support.ts';
 import { FOREVER } from '../entries.ts';
 import { prefixText } from '../prefix.ts';
 import { MAX_JSON } from './line-reader.ts';
@@ -171,4 +172,31 @@ longTest('stops reading a list that is far beyond the limit', async () => {
     for (;;) yield chunk;
   }
   await assert.rejects(parseList({ name: 'f', chunks: endless() }, FOREVER), { code: 'BLOCK_LIST_FULL' });
+});
+
+test('a file is not taken for UTF-16 because of one byte of a byte order mark', async () => {
+  for (const start of ['#\xfe', '#\xff'])
+    assert.deepEqual(await entriesOf(Buffer.from(`${start}\n192.0.2.7`, 'latin1')), ['192.0.2.7']);
+});
+
+test('other work gets its turn between the chunks of a file', async (context) => {
+  let now = performance.now();
+  context.mock.method(performance, 'now', () => (now += 1_000));
+  const { turns } = await countTurns(() => entriesOf('192.0.2.7\n'.repeat(5), 10));
+  assert.ok(turns >= 4, `${turns} turns`);
+});
+
+test('two addresses in a line are refused unless they and a length are one network of IPv4', async () => {
+  for (const line of [
+    '192.0.2.0/24 192.0.2.255 24',
+    '192.0.2.0 192.0.2.255 wide',
+    '2001:db8:: 2001:db8::ff 120',
+    '::ffff:0:0 ::1:0:0:0 0',
+  ])
+    await assert.rejects(entriesOf(line), { code: 'BLOCK_LIST_INVALID' }, line);
+});
+
+test('the hint for a wrong entry is about domains only if it looks like one', async () => {
+  await assert.rejects(entriesOf('https://ads.example/x'), { hint: /^write a domain/ });
+  await assert.rejects(entriesOf('192.0.2.300'), { hint: /^write 192\.0\.2\.7/ });
 });
