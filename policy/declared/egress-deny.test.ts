@@ -7,7 +7,7 @@ import { otherProtocolRule, passthroughFilter } from '../requests/server-name.ts
 import { Container } from '../resolve/container.test-support.ts';
 import { decideFilter } from '../resolve/request-entry.ts';
 import { checkPolicyLabels, doubtsAbout } from './declared-rules.ts';
-import { checkDenials, denyLabels, denyRules, narrowDenials } from './egress-deny.ts';
+import { checkDenials, denyLabels, denyRules, holdsAtHosts, narrowDenials } from './egress-deny.ts';
 import { assertRefusals } from './refusal.test-support.ts';
 import { parseOperations } from './request-text.ts';
 
@@ -338,4 +338,23 @@ test('a denial of tools/call denies every tool, and one of a method that session
     doubts.map((each) => /denying (.*) has no effect/.exec(each)?.[1]),
     ['call tools/list'],
   );
+});
+
+test('a denial with a leading dot needs a domain, and operations need POST', () => {
+  assertRefusals((text) => checkDenials(text, () => 'it'), {
+    '.zip': '',
+    'a.io:443 GET /graphql mutation addStar': 'POST',
+  });
+  assert.equal(denyRules('.zip', undefined).length, 1);
+});
+
+test('a narrow denial is doubted beside `all` as beside `world`', () => {
+  assert.match(
+    doubtsAbout({ 'weir.egress-deny': 'b.io', 'weir.egress': 'all' }).join(),
+    /leaves www\.b\.io open/,
+  );
+});
+
+test('a rule that denies no request does not hold at hosts', () => {
+  assert.equal(holdsAtHosts({ endpointSelector: {} }), false);
 });

@@ -174,3 +174,10 @@ test('the secrets of a label are its valid names, each once', () => {
 test('only an item that starts with @ is a preset', () => {
   assert.deepEqual(presetsIn('a.io, @npm, db@shop'), ['npm']);
 });
+
+test('a URL is respelled with its method before or after it, and with the port of its scheme', () => {
+  assert.deepEqual(
+    ['GET https://a.io/x', 'https://a.io GET', 'http://a.io/x'].map((text) => respellItem(text)),
+    ['a.io:443 GET /x', 'a.io:443 GET', 'a.io:80 /x'],
+  );
+});

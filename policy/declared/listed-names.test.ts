@@ -67,3 +67,9 @@ test("an image's names check no server names if that would fill the policy map",
 test('* has items of its own, because other names also count at private addresses', () => {
   assert.deepEqual(namesOf('a.io:443, *:443'), ['**.** 443/TCP **.**', 'a.io 443/TCP a.io']);
 });
+
+test('a rule on requests gets no host inside TLS, nor for an address', () => {
+  assert.deepEqual(namesOf('a.io:443 GET'), ['a.io 443/TCP']);
+  const [item] = egressOf('container:weir.egress=192.0.2.1:80 GET, a.io:443');
+  assert.deepEqual(item?.toPorts?.[0]?.rules, { http: [{ method: 'GET' }] });
+});

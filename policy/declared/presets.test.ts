@@ -207,3 +207,30 @@ test('an own item with a path lifts only the unwanted entries that may have this
   assert.deepEqual(passing('api.example:443 GET'), ['/events/1', '/apps/1']);
   assert.deepEqual(passing('other.example:443'), []);
 });
+
+test('an unknown preset is not found, a call that is not valid has no items, and each is parsed once', () => {
+  const presets = presetsOf({ site: 'takes <name>\n<name>:443' });
+  assert.deepEqual([presets.find('unknown'), presets.textsOf('@site')], [undefined, []]);
+  assert.equal(presets.find('npm'), presets.find('npm'));
+  assert.equal(presets.textsOf('@site a.example'), presets.textsOf('@site a.example'));
+});
+
+test('containers cannot fill the memory with calls of a preset', () => {
+  const presets = presetsOf();
+  for (let at = 0; at < 4_096; at++) presets.textsOf(`@npm ${at}`);
+  assert.notEqual(presets.textsOf('@npm further'), presets.textsOf('@npm further'));
+});
+
+test('an argument is part of a path as it is, and only a repository loses its .git', () => {
+  const presets = presetsOf({ file: 'takes <file>\na.example:443 GET /<file>' });
+  assert.deepEqual(presets.textsOf('@file a.git'), [String.raw`a.example:443 GET /a\.git`]);
+});
+
+test('an entry with a path overrides an unwanted name', () => {
+  const unwantedOf = (entry: string, egress: string): Rule[] =>
+    rulesFor(presetsOf({ tool: `api.example:443\nunwanted ${entry}` }))
+      .of([`container:weir.egress=${egress}`, 'weir:inspect=all'])
+      .filter(({ unwantedBy }) => unwantedBy !== undefined);
+  assert.equal(unwantedOf('logs.example:443', '@tool').length, 1);
+  assert.deepEqual(unwantedOf('logs.example:443', '@tool, logs.example:443 GET /a'), []);
+});

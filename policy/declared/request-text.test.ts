@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { describeError } from '../../base/core/index.ts';
 import { checkPolicyTexts, doubtsAbout, ruleOfTexts } from './declared-rules.ts';
+import { assertRefusals } from './refusal.test-support.ts';
+import { parseOperations } from './request-text.ts';
 
 for (const [request, rules] of [
   ['GET /public/.*', { http: [{ method: 'GET', path: '/public/.*', anyQuery: true }] }],
@@ -61,4 +63,17 @@ test('warns about a pattern that is meant for the query, but has no \\?', () => 
   );
   assert.match(doubts[0] ?? '', /matches only before the query; write \\\? where/);
   assert.deepEqual(doubts.slice(1), ['', '']);
+});
+
+test('operations need a method with a body in each alternative, and the example has the verb of the entry', () => {
+  assertRefusals((egress) => checkPolicyTexts({ egress }, 'label'), {
+    'a.io:443 GET|POST /graphql query': '/graphql query)',
+    'a.io:443 GET /graphql mutation addStar': '/graphql mutation addComment',
+  });
+  assertRefusals((text) => parseOperations(text.split(' ')), { 'pull main': 'is not an operation' });
+});
+
+test('a list of ingress cannot learn, and a port without a peer gets the last peer before it', () => {
+  assert.throws(() => checkPolicyTexts({ ingress: '* learn' }, 'label'), { code: 'POLICY_LABEL_INVALID' });
+  assertRefusals((egress) => checkPolicyTexts({ egress }, 'label'), { 'web:80, db:1, 81': 'as in db:81' });
 });

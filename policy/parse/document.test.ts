@@ -41,3 +41,26 @@ const SUGGESTIONS: [text: string, advice: string][] = [
 for (const [text, advice] of SUGGESTIONS) {
   test(`${text.slice(0, 20)}: ${advice}`, () => assert.equal(suggest(text, NAMES), advice));
 }
+
+test('a syntax error in a template says that variables are not replaced, and no other does', () => {
+  const messageOf = (text: string): string => {
+    try {
+      return String(parsePolicy(text, 'f'));
+    } catch (error) {
+      return String(error);
+    }
+  };
+  assert.match(messageOf('a: b: c\n{{ if .Values.on }}\n'), /variable/);
+  assert.match(messageOf('a: b: c\n'), /^\w+: f:1:\d+: .*write JSON or YAML$/);
+});
+
+test('a rule of a JSON file is not parsed again, until thousands of others have been', () => {
+  const textOf = (names: string[]): string =>
+    JSON.stringify(names.map((name) => ({ endpointSelector: { matchLabels: { name } }, ingress: [{}] })));
+  const parseFirst = (): unknown => parsePolicy(textOf(['first']), 'f')[0];
+  const first = parseFirst();
+  assert.equal(parseFirst(), first);
+  parsePolicy(textOf(Array.from({ length: 2_001 }, (_, at) => `n${at}`)), 'f');
+  parsePolicy(textOf(['last']), 'f');
+  assert.notEqual(parseFirst(), first);
+});

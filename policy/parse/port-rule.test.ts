@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { usedRequestKinds } from '../requests/kinds.ts';
+import { portRequestKind, usedRequestKinds } from '../requests/kinds.ts';
 import { assertRefused, rejects, rule } from './invalid-policy.test-support.ts';
 import { parsePolicy } from './parse.ts';
+import { includesUdpHttps } from './ports.ts';
 
 const TCP = [{ port: '80', protocol: 'TCP' }];
 
@@ -124,4 +125,29 @@ test('refuses otherProtocols without serverNames, and beside rules or a TLS cont
   ];
   for (const fields of misplaced)
     assertRefused({ [on80({ ...fields, otherProtocols: true })]: 'needs serverNames' });
+});
+
+test('a header has a regex, or a value or a secret, but not both', () => {
+  assertRefused(
+    {
+      '{"value":"a"}': 'cannot be combined with value',
+      '{"secret":{"name":"a"}}': 'cannot be combined with secret',
+    },
+    (text) => http({ headerMatches: [{ name: 'A', regex: 'a', ...(JSON.parse(text) as object) }] }),
+  );
+});
+
+test('a port with only a certificate needs the proxy for HTTP', () => {
+  assert.equal(portRequestKind({ ports: [], terminatingTLS: { secret: { name: 'site' } } }), 'http');
+});
+
+test('only a port of UDP whose range has 443 is one of QUIC', () => {
+  assert.deepEqual(
+    ['442', '443', '444'].map((port) => includesUdpHttps([{ port, protocol: 'UDP' }])),
+    [false, true, false],
+  );
+});
+
+test('otherProtocols needs server names', () => {
+  assertRefused({ [on80({ otherProtocols: true })]: 'needs serverNames' });
 });

@@ -112,3 +112,7 @@ test('the words for any operations allow these, and no others', () => {
     }),
   );
 });
+
+test('a pattern for all values is written if its operation is not listed without a value', () => {
+  assert.equal(operationWords(['field state=*']), 'field state=*');
+});

@@ -181,3 +181,10 @@ test('the handshake for an opened name passes, and its requests are decided late
   const handshake = { kind: 'tls', serverName: 'a.io' } as const;
   assert.deepEqual(decideRequest(tls([opening('a.io')]), handshake), { isAllowed: true, rule: 2 });
 });
+
+test('a clause that learns differs from a plain one, and has the bodies read only for its own names', () => {
+  const learning: NameClause = { ...plain('*.io'), isLearning: true };
+  assert.notEqual(filterContent(tls([learning])), filterContent(tls([plain('*.io')])));
+  const treatment = treatName(tls([learning, opening('a.org')]), 'a.org');
+  assert.deepEqual(treatment, treatName(tls([opening('a.org')]), 'a.org'));
+});
