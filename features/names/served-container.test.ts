@@ -85,5 +85,3 @@ test('other queries leave from the host, because the container could forge the a
     assert.deepEqual(ways, []);
   }
 });
-
-

@@ -138,7 +138,11 @@ test('a new service that the user has accepted gets no port for the world by lea
 test('a container that is cut off, or limited by its image, still gets its rules', async () => {
   const site = new Site(['cut']);
   site.run('limited', 'weir:image-egress=all');
-  const cut = { labels: ['weir:cut=cut'], endpointSelector: { matchLabels: { 'weir:name': 'cut' } }, egress: [{}] };
+  const cut = {
+    labels: ['weir:cut=cut'],
+    endpointSelector: { matchLabels: { 'weir:name': 'cut' } },
+    egress: [{}],
+  };
   await site.policy.replace(() => [cut], { force: true });
   const { added } = await site.protect('enforce');
   const ofEgress = added.filter(({ direction }) => direction === 'egress');

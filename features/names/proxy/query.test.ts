@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { answerWithName } from './answer.ts';
 import { ALLOWED, DENIED, describeResponse, queryFor, responseTo, TYPE } from './dns.test-support.ts';
 import { type NameRules, report, reportAndDeliver } from './name-rules.ts';
 import { answerItself, handleQuery } from './query.ts';
@@ -65,4 +66,14 @@ test('a response without aliases reports none', () => {
     report(responseTo(QUERY), { ...ALLOWED, onAlias: () => assert.fail('it has no alias') }),
     'api.example',
   );
+});
+
+test('the agent does not answer a query itself whose question it cannot read', () => {
+  const rules = { ...ALLOWED, ownAddresses: async () => ['198.18.0.1'] };
+  const cut = queryFor('a.example').subarray(0, -1);
+  assert.equal(
+    answerItself(cut, rules, true, () => assert.fail('it has no question')),
+    false,
+  );
+  assert.equal(answerWithName(cut, 'db.shop'), undefined);
 });

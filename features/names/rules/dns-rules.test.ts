@@ -163,7 +163,10 @@ test("a client on a bridge may ask a bridge's server itself, since Docker then d
     return rules.of(CLIENT, server, UDP)!.isAllowed('api.example');
   };
   assert.deepEqual([isAllowed([0], INSIDE), isAllowed([], INSIDE)], [true, false]);
-  assert.deepEqual([isAllowed([], FOREIGN), isAllowed([1], FOREIGN), isAllowed([0, 1], FOREIGN)], [true, false, true]);
+  assert.deepEqual(
+    [isAllowed([], FOREIGN), isAllowed([1], FOREIGN), isAllowed([0, 1], FOREIGN)],
+    [true, false, true],
+  );
 });
 
 test('Docker forwards nothing to the outside for a client on an internal bridge', () => {

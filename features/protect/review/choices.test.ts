@@ -99,7 +99,6 @@ test('a ping to a container is denied by that container', async () => {
   assert.ok(choicesOf(ping).lines.includes('deny egress web@shop/icmp'));
 });
 
-
 test('a server in another cluster or in a pod gets no line, because it has rules of its own', async () => {
   const { flow, sightingOf, choicesOf } = await denied(DB_WEB);
   const { destination } = flow;
@@ -120,7 +119,9 @@ test('a client with the internet gets a private server by its address, and a ref
   site.expect([], ['feeds nas.lan 445']);
   const flow = site.protector.entries.list().find(({ kind }) => kind === 'denied')!.flow!;
   const view = site.protector.view();
-  const [connection, lookup] = [flow, { ...flow, dnsName: 'nas.lan' }].map((each) => toSighting(each, 'denied')!);
+  const [connection, lookup] = [flow, { ...flow, dnsName: 'nas.lan' }].map((each) =>
+    toSighting(each, 'denied')!,
+  );
   assert.equal(findChoices(view, connection!).allow[0]?.entry, '192.168.1.9:445/tcp');
   assert.equal(findChoices(view, lookup!).allow[0]?.entry, 'nas.lan:443/tcp');
   assert.deepEqual([isUndecided(view, connection!), isUndecided(view, lookup!)], [true, false]);
@@ -170,7 +171,7 @@ test('denying a request that a label has refused does not close its port', async
   const site = await enforcedSite();
   site.run('shop/web', 'container:weir.ingress=db:80 GET /a');
   site.expect([], [`${DB_WEB} POST /b`]);
-  const { denies } = (await site.entries()).get(`denied ${DB_WEB}/tcp`)!;
+  const { denies = [] } = (await site.entries()).get(`denied ${DB_WEB}/tcp`)!;
   assert.deepEqual(
     denies.map(({ action }) => action),
     ['ignore'],
@@ -184,7 +185,7 @@ test('the folded entry of a client that only its label restricts can only be hid
   const site = new Site([]);
   site.run('feeds', 'container:weir.egress=none');
   site.connect(...manyServers('feeds', 51));
-  const { allows, denies } = (await site.entries()).get('denied feeds internet')!;
+  const { allows, denies = [] } = (await site.entries()).get('denied feeds internet')!;
   assert.deepEqual([allows, denies.map(({ action }) => action)], [[], ['ignore']]);
 });
 

@@ -262,5 +262,8 @@ test('a file of another version is skipped, and what a crash has left beside it 
   writeFileSync(path, JSON.stringify({ version: 2, entries: site.protector.entries.list() }));
   writeFileSync(`${path}.1-1.tmp`, '');
   await new EntryFile(path, next.protector.entries).load(log);
-  assert.deepEqual([await next.open(), log.warn.mock.callCount(), existsSync(`${path}.1-1.tmp`)], [[], 1, false]);
+  assert.deepEqual(
+    [await next.open(), log.warn.mock.callCount(), existsSync(`${path}.1-1.tmp`)],
+    [[], 1, false],
+  );
 });

@@ -108,6 +108,7 @@ test('a server with several names is listed under the one that the client has se
 });
 
 test('all denials at an address without a name are one entry, whichever name the client sends', () => {
-  const idOf = (more: Partial<api.Flow>) => toSighting({ ...drop, destination: OUTSIDE, ...more }, 'denied')?.id;
+  const idOf = (more: Partial<api.Flow>) =>
+    toSighting({ ...drop, destination: OUTSIDE, ...more }, 'denied')?.id;
   assert.equal(idOf({ request: { kind: 'tls', serverName: 'b.example' } }), idOf({}));
 });
