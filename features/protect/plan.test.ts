@@ -148,3 +148,73 @@ test('a container that is cut off, or limited by its image, still gets its rules
   const ofEgress = added.filter(({ direction }) => direction === 'egress');
   assert.deepEqual(subjects(ofEgress).toSorted(), ['cut', 'limited']);
 });
+
+test('each of several names is enforced with the services in it, loses an entry, and is turned off', async () => {
+  const site = new Site(['shop/web', 'blog/web']);
+  const names = ['shop', 'blog'];
+  await site.protect('learn', { names: [...names, 'shop/web'] });
+  site.connect(WEB_API, 'blog/web api.example 443');
+  assert.deepEqual(states(await site.protect('enforce', { names })), [
+    'blog enforced',
+    'shop enforced',
+    'shop/web enforced',
+  ]);
+  await site.protect('remove', { names, entries: ['api.example:443/tcp'] });
+  site.expect([], [WEB_API, 'blog/web api.example 443']);
+  await site.protect('off', { names });
+  assert.deepEqual(site.policy.rules, []);
+});
+
+test('a job that has ended counts if one of its connections is from after --all, and `*` is no name', async () => {
+  const site = new Site(['job']);
+  site.connect('job 203.0.113.1 22');
+  site.members.clear();
+  await site.protect('learn');
+  site.run('job');
+  site.connect('job 203.0.113.2 22');
+  site.members.clear();
+  await assert.rejects(site.protect('off', { names: ['*'] }), { code: 'PROTECT_NOT_FOUND' });
+  assert.deepEqual(subjects((await site.protect('enforce')).added), ['job']);
+});
+
+test('a later project has been watched since its own first connection, or for all of --since', async () => {
+  const site = new Site(['shop/web']);
+  await site.protect('learn');
+  site.connect(WEB_API);
+  site.now += 600_000;
+  site.run('blog/web');
+  site.connect('blog/web api.example 443');
+  const watched = async (more = {}) =>
+    (await site.protect('enforce', { names: ['blog'], dryRun: true, ...more })).scopes[0]?.watchedSeconds;
+  assert.deepEqual([await watched(), await watched({ sinceSeconds: 60 })], [1, 60]);
+});
+
+test('a further port of an allowed name is learned, but none of a denied name', async () => {
+  const site = await enforcedSite();
+  site.connect('shop/web ads.example 443');
+  await site.decide('deny', 'denied shop/web ads.example 443/tcp');
+  await site.protect('learn', { names: ['shop'], seconds: 60 });
+  site.expect(['shop/web api.example 22', 'shop/web ads.example 22']);
+  await site.protect('enforce');
+  site.expect(['shop/web api.example 22'], ['shop/web ads.example 22']);
+});
+
+test('a decision while learning does not keep the first enforcement from opening a port to the world', async () => {
+  const site = new Site(['shop/web']);
+  await site.protect('learn');
+  site.expect(['203.0.113.5 shop/web 80', '203.0.113.5 shop/web 22']);
+  await site.decide('deny', 'new world shop/web 22/tcp');
+  await site.protect('enforce');
+  site.expect(['203.0.113.5 shop/web 80'], ['203.0.113.5 shop/web 22']);
+});
+
+test('a service with the whole internet still learns a server of the LAN, and IPv6 is mentioned only if it is used', async () => {
+  const site = new Site(['feeds']);
+  await site.protect('learn');
+  site.connect(...manyServers('feeds', 51));
+  assert.doesNotMatch((await site.protect('enforce')).notes.join(), /IPv6/);
+  await site.protect('learn', { seconds: 60 });
+  site.connect('feeds 10.0.0.1 22');
+  await site.protect('enforce');
+  site.expect(['feeds 10.0.0.1 22']);
+});

@@ -27,6 +27,8 @@ export class Site {
   readonly listed: api.ListedContainer[] = [];
   /** What each other host answers. */
   readonly hosts = new Map<string, () => Promise<unknown>>();
+  /** What the protector has asked of the agent. */
+  readonly calls: string[] = [];
   /** The stored policy, and whether writing it fails. */
   readonly disk = { value: undefined as unknown, isFull: false };
   readonly policy = new PolicyRepository({
@@ -57,8 +59,11 @@ export class Site {
         get others() {
           return [...hosts.keys()];
         },
-        handle: nothing,
-        askIfKnown: (node) => hosts.get(node)!(),
+        handle: (question) => void this.calls.push(`handle ${question}`),
+        askIfKnown: (node, _question, _body, timeout) => {
+          this.calls.push(`ask ${node} ${typeof timeout === 'object' ? 'with the full timeout' : 'briefly'}`);
+          return hosts.get(node)!();
+        },
       },
       context,
       rulesOf: (labels) => this.#declared.of(labels),
@@ -67,6 +72,7 @@ export class Site {
       blockListOf: (name) => (this.blocked.includes(name) ? 'manual' : undefined),
       listContainers: async () => this.listed,
       collectSeen: async (_seconds, tolerance) => {
+        this.calls.push('collect');
         await Promise.all(Array.from(hosts.values(), (answer) => answer().catch(tolerance?.onMissing)));
         return {
           seen: this.seen,
@@ -80,7 +86,7 @@ export class Site {
         hasLabels: mode === 'on',
         checksServerNames: true,
       }),
-      prepare: async () => {},
+      prepare: async () => void this.calls.push('prepare'),
       historySeconds: 30 * 86_400,
       now: () => this.now,
     });

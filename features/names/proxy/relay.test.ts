@@ -28,7 +28,7 @@ const ENDS = {
 
 /** Relays a query through a socket that sends nothing. */
 function relayed(query: Buffer) {
-  const socket = Object.assign(new EventEmitter(), { connect: () => {}, send: () => {}, close: () => {} });
+  const socket = Object.assign(new EventEmitter(), { connect: () => {}, send: mock.fn(), close: mock.fn() });
   const [replies, release] = [[] as Buffer[], mock.fn()];
   new Relay(() => ({ socket, release })).send(query, ENDS, (response) => void replies.push(response));
   return { socket, replies, release: release.mock };
@@ -37,8 +37,13 @@ function relayed(query: Buffer) {
 test('the client gets the response unchanged, and the socket is released once', () => {
   const query = queryFor('a.example');
   const { socket, replies, release } = relayed(query);
+  socket.emit('connect');
+  assert.equal(socket.send.mock.calls[0]?.arguments[0], query);
   socket.emit('message', responseTo(query));
-  assert.deepEqual([replies, release.callCount()], [[responseTo(query)], 1]);
+  assert.deepEqual(
+    [replies, release.callCount(), socket.close.mock.callCount()],
+    [[responseTo(query)], 1, 1],
+  );
   socket.emit('error', new Error('closed'));
   assert.equal(release.callCount(), 1);
 });

@@ -219,3 +219,50 @@ test('a ping that has passed while learning is allowed afterwards, and a denied 
     ['20.0.0.1/icmp'],
   );
 });
+
+test('an entry has a note only on what its lines allow beyond the connection', async () => {
+  const { view, sightingOf } = await denied('shop/db 203.0.113.9 22');
+  assert.equal('note' in findChoices(view, sightingOf()), false);
+  const site = await enforcedSite();
+  site.run('shop/web', 'container:weir.ingress=db:80 GET /a');
+  site.connect(DB_WEB);
+  await site.decide('allow', `denied ${DB_WEB}/tcp`);
+  assert.deepEqual(await site.open(), []);
+  site.connect(`${DB_WEB} POST /b`);
+  assert.match(
+    (await site.entries()).get(`denied ${DB_WEB}/tcp`)?.note ?? '',
+    /^allowing adds only POST \/b/,
+  );
+});
+
+test('a connection that both ends list already can only be hidden', async () => {
+  const { flow, sightingOf, choicesOf } = await denied(DB_WEB);
+  const listed = sightingOf({
+    source: flow.destination,
+    destination: { ...flow.source, port: 5432 },
+    direction: 'unknown',
+  });
+  const { lines, note } = choicesOf(listed);
+  assert.deepEqual(lines, ['ignore ingress shop/web -> shop/db:5432/tcp']);
+  assert.match(note, /^no further rule would help/);
+});
+
+test('a refused lookup gets no line at the DNS server, and is open until the name is allowed on the port 443', async () => {
+  const { view, sightingOf, choicesOf } = await denied(DB_WEB);
+  assert.deepEqual(choicesOf(sightingOf({ dnsName: 'mq.test' })).lines, [
+    'allow egress mq.test:443/tcp',
+    'deny egress mq.test:443/tcp',
+  ]);
+  const { flow } = sightingOf();
+  assert.equal(isUndecided(view, sightingOf({ source: flow!.destination, dnsName: 'api.example' })), false);
+});
+
+test('a request to an address gets no entry for any name, and a plain denial at a label closes the port', async () => {
+  const { sightingOf, choicesOf } = await denied(DB_OUT);
+  const { lines } = choicesOf(sightingOf({ request: { kind: 'tls', serverName: 'a.test' } }));
+  assert.equal(lines[0], 'allow egress 203.0.113.9:443/tcp');
+  const site = await enforcedSite();
+  site.run('shop/web', 'container:weir.ingress=none');
+  site.connect(DB_WEB);
+  assert.equal((await site.entries()).get(`denied ${DB_WEB}/tcp`)?.denies?.[0]?.action, 'deny');
+});

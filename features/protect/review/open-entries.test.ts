@@ -1,8 +1,10 @@
 /** When an entry of `weir review` begins and ends, and how those of several hosts become one list. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { DROP_POLICY_DENIED } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
-import { DB_OUT, DB_WEB, enforcedSite, Site, WEB_DB } from '../site.test-support.ts';
+import type { FlowKind } from '../../../observe/index.ts';
+import { DB_OUT, DB_WEB, enforcedSite, manyServers, Site, WEB_DB } from '../site.test-support.ts';
 import { mergeEntries, withOneForScanners } from './decisions.ts';
 import type { OpenEntry } from './open-entries.ts';
 
@@ -97,4 +99,48 @@ test('a container with the name of a blocked domain can be allowed', async () =>
   const [text = ''] = await site.open();
   await site.decide('allow', text);
   site.expect(['shop/web ads.test 80']);
+});
+
+test('a denial replaces the entry of a new connection, which does not come back', async () => {
+  const site = new Site(['shop/db']);
+  await site.protect('learn');
+  site.connect(DB_OUT);
+  const { entries } = site.protector;
+  const flow = entries.list()[0]!.flow!;
+  const occurrence = {
+    time: BigInt(site.now) * 1_000_000n,
+    sourcePort: 1,
+    path: undefined,
+    latencyMs: undefined,
+  };
+  const denial = { verdict: 'dropped', type: 'drop', reasonCode: DROP_POLICY_DENIED };
+  const kindsAfter = (change: object): string[] => {
+    entries.addFlow(sketchOf<FlowKind>({ ...flow, ...change }), occurrence);
+    return entries.list().map(({ kind }) => kind);
+  };
+  assert.deepEqual(kindsAfter({ ...denial, policyRevision: 0 }), ['new'], 'the rules of now allow it');
+  assert.deepEqual([kindsAfter(denial), kindsAfter({})], [['denied'], ['denied']]);
+  assert.equal(entries.changes.entries, 3);
+  for (let count = 0; count < 2; count++) assert.deepEqual(await site.open(), [`denied ${DB_OUT}/tcp`]);
+});
+
+test('a decided entry makes room for another one of its client, and is not announced again', async () => {
+  const site = await enforcedSite();
+  site.connect(...manyServers('shop/db', 50));
+  await site.decide('deny', 'denied shop/db 203.0.113.0 6000/tcp');
+  await site.open();
+  const added: string[] = [];
+  site.protector.entries.onAdded.add(({ server }) => void added.push(server));
+  site.connect('shop/db 203.0.113.0 6000', 'shop/db 10.0.0.1 22');
+  assert.deepEqual(added, ['10.0.0.1']);
+});
+
+test('a new connection is not listed once it is allowed, or if its client has the internet', async () => {
+  const site = await enforcedSite(
+    [...manyServers('feeds', 51), WEB_DB],
+    new Site(['feeds', 'shop/web', 'shop/db']),
+  );
+  await site.protect('learn', { seconds: 60 });
+  site.connect(WEB_DB, 'feeds 20.0.0.1 443', 'feeds 10.0.0.1 22');
+  assert.deepEqual(await site.open(), ['new feeds 10.0.0.1 22/tcp']);
 });
