@@ -1,3 +1,5 @@
+import type { Mock } from 'node:test';
+
 /** Makes all properties optional, also in nested objects, return values and promises. */
 export type Sketch<T> = T extends (...given: infer Given) => infer Answer
   ? (...given: Given) => Sketch<Answer>
@@ -12,4 +14,9 @@ export type Sketch<T> = T extends (...given: infer Given) => infer Answer
 /** Returns an incomplete object as a complete one. A test that reads any other property fails. */
 export function sketchOf<T>(sketch: Sketch<T>): T {
   return sketch as T;
+}
+
+/** Returns the present mock of a method, so that a test can change it. Node would not restore a second mock. */
+export function mockOf<T>(target: T, name: keyof T): Mock<(...args: never[]) => unknown>['mock'] {
+  return (target[name] as Mock<(...args: never[]) => unknown>).mock;
 }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Listeners, monotonicClock, type TaskOptions } from '../../base/core/index.ts';
-import { sketchOf } from '../../base/core/sketch.test-support.ts';
+import { mockOf, sketchOf } from '../../base/core/sketch.test-support.ts';
 // past the index: only root can join the groups of netfilter's socket.
 import { libc } from '../../base/kernel/ebpf/libbpf.ts';
 import { Netlink } from '../../base/kernel/index.ts';
@@ -233,7 +233,7 @@ test('a start that fails turns the rules off again, unless they were chosen befo
 
 test('the status warns if the queries of new containers are not held back', async (context) => {
   const { bridges, world } = await resumed(context);
-  context.mock.method(Gate.prototype, 'write', function (this: Gate) {
+  mockOf(Gate.prototype, 'write').mockImplementation(function (this: Gate) {
     this.queryFailure = 'no BTF';
   });
   await world.task?.run(new AbortController().signal, () => {});

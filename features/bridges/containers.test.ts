@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { monotonicClock, silentLog } from '../../base/core/index.ts';
-import { sketchOf } from '../../base/core/sketch.test-support.ts';
+import { mockOf, sketchOf } from '../../base/core/sketch.test-support.ts';
 import { BridgePhase } from '../../bpf/index.ts';
 import type { BridgeEndpoint } from '../../driver/index.ts';
 import { ADMITTED, type BridgePort, BridgePorts } from '../../network/datapath/index.ts';
@@ -216,7 +216,7 @@ test('a bridge with IPv6 alone becomes a network without a gateway of IPv4', asy
 
 test('a container whose port vanishes while it joins is not reported as refused', async (context) => {
   const { world, agent, update } = setUp(context);
-  context.mock.method(BridgePorts.prototype, 'admit', async () => {
+  mockOf(BridgePorts.prototype, 'admit').mockImplementation(async () => {
     world.links.delete(3);
     throw new Error('no such device');
   });
@@ -227,7 +227,7 @@ test('a container whose port vanishes while it joins is not reported as refused'
 test('a port that is admitted keeps its endpoint if another port of its container fails', async (context) => {
   const { world, agent, update } = setUp(context);
   world.addPort(4, { master: 2 });
-  context.mock.method(BridgePorts.prototype, 'admit', async ({ ifindex }: BridgePort) =>
+  mockOf(BridgePorts.prototype, 'admit').mockImplementation(async ({ ifindex }: BridgePort) =>
     assert.ok(ifindex === 3, 'no programs'),
   );
   await update([endpointAt(3), endpointAt(4, { bridge: STRICT, sandbox: 'sandbox-3' })], [BRIDGE, STRICT]);

@@ -153,7 +153,9 @@ test('a round of probes that finds nothing new leaves no work', async (context) 
 
 test('the sockets of the paths are closed with them', (context) => {
   const kernel = new FakeKernel(context);
-  const dispose = context.mock.method(Probes.prototype, Symbol.dispose);
+  const own = Object.getOwnPropertyDescriptor(Probes.prototype, Symbol.dispose)!;
+  const dispose = (Probes.prototype[Symbol.dispose] = context.mock.fn(own.value as () => void));
+  context.after(() => Object.defineProperty(Probes.prototype, Symbol.dispose, own));
   new Paths(kernel.datapath, { file: '', publicKey: 'own' }).close();
   assert.deepEqual([dispose.mock.callCount(), kernel.isClosed], [1, true]);
 });

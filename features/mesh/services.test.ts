@@ -238,6 +238,7 @@ async function failingSite(context: TestContext, failure: Error | undefined) {
 
 test('after a failure of the store, no service is tried for ten seconds, and one with an address never', async (context) => {
   for (const failure of [new UserError('POOL_FULL', 'full'), new HostError('SERVICE_INVALID', 'no answer')]) {
+    context.mock.reset();
     const { site, world, triedAt } = await failingSite(context, failure);
     assert.deepEqual([await triedAt(0), await triedAt(9_999)], [1, 0]);
     world.failure = undefined;

@@ -55,6 +55,7 @@ test('closing the agent withdraws a timed permission', async () => {
     protector,
     policy,
     redirect: {},
+    deadlines: { set: () => {} },
     supervisor: new Supervisor(silentLog),
   } as never);
   await expiry.serve?.();

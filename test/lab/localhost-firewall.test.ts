@@ -1,7 +1,7 @@
 /** A port of localhost beside the host firewall. */
 import assert from 'node:assert/strict';
 import { IMAGE } from './containers.ts';
-import { runSandbox } from './sandbox-lab.ts';
+import { runSandbox, untilRelayed } from './sandbox-lab.ts';
 import { scene } from './scene.ts';
 
 const { test } = scene('l7');
@@ -11,7 +11,7 @@ test("a sandbox's report names the host firewall if that refuses a port of local
   const { code, stderr } = await runSandbox(
     host,
     ['--allow', 'localhost:82', '--fail-on-denied'],
-    ['--rm', IMAGE, 'sh', '-c', 'curl -4s localhost:82; true'],
+    ['--rm', IMAGE, 'sh', '-c', `${untilRelayed(82)}; curl -4s localhost:82; true`],
   );
   await host.weir('firewall', 'unset');
   assert.match(stderr, /weir: denied\n.*localhost:82[^]*the host firewall denies it/);

@@ -24,6 +24,14 @@ except (OSError, TypeError): pass
 os.kill(pid, 9)
 print(plain)`;
 
+/**
+ * Returns a shell command that waits until the agent listens on a port of the sandbox's localhost. Docker 27 and older
+ * start a container without waiting for that.
+ */
+export function untilRelayed(port: number): string {
+  return `until grep -qi ' 0100007F:0*${port.toString(16)} ' /proc/net/tcp; do sleep 0.05; done`;
+}
+
 export function sandboxCommand(options: string[], docker: string[]): string[] {
   return [WEIR, 'run', ...options, '--', ...docker];
 }

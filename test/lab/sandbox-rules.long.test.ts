@@ -9,7 +9,7 @@ import { IMAGE, remove } from './containers.ts';
 import { WEIR } from './host.ts';
 import { curl, httpsLab, PUBLIC, setSecret, SITE, startClient } from './https-lab.ts';
 import { HttpsServer, makeCertificate, serveNames } from './https-sites.ts';
-import { runSandbox } from './sandbox-lab.ts';
+import { runSandbox, untilRelayed } from './sandbox-lab.ts';
 import { inside } from './sockets.ts';
 
 const lab = httpsLab('sandbox-rules');
@@ -148,12 +148,16 @@ lab.test(
       }),
     );
     const script = 'status localhost:6401; status host.docker.internal:6401; status localhost:6402';
-    const given = await runSandbox(host, ['--allow', 'localhost:6401'], shell(script));
+    const given = await runSandbox(
+      host,
+      ['--allow', 'localhost:6401'],
+      shell(`${untilRelayed(6401)}; ${script}`),
+    );
     const onlyHost = await runSandbox(host, ['--allow', 'host:6401'], shell(script));
     const denied = await runSandbox(host, ['--allow', 'localhost:6401', '--deny', 'host'], shell(script));
     const [named, both] = ['host.docker.internal:6402', 'localhost:6401, host.docker.internal:6402'];
     const advised = await runSandbox(host, ['--allow', 'host.docker.internal:443'], shell(`status ${named}`));
-    const mixed = await runSandbox(host, ['--allow', both], shell(`status ${named}`));
+    const mixed = await runSandbox(host, ['--allow', both], shell(`${untilRelayed(6402)}; status ${named}`));
     for (const server of servers) server.close().closeAllConnections();
     assert.deepEqual(
       [given.stdout, onlyHost.stdout, denied.stdout],
@@ -173,6 +177,7 @@ lab.test('rules on requests and tools hold for a port of localhost, and their ad
     response.end();
   }).listen({ fd: inside(host.machine, () => openServer('127.0.0.1', 6404, 'TCP')) });
   const script = `call() { status --json '{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"'$2'"}}' $1:6404/mcp; }
+    ${untilRelayed(6404)}
     call localhost search; call localhost drop; call host.docker.internal drop; status -X DELETE -H 'Host: a' 127.0.0.1:6404/a`;
   const entry = ['--allow', 'localhost:6404 /mcp tool search'];
   const listed = await runSandbox(host, entry, shell(script));

@@ -14,6 +14,7 @@ import { BUNDLE, SITE, type Sites, startSites } from './https-lab.ts';
 import { importImage } from './image.ts';
 import type { LabNamespace } from './namespace.ts';
 import { run } from './run.ts';
+import { untilRelayed } from './sandbox-lab.ts';
 
 const SLOW = { timeoutMs: 480_000 };
 const [FIRST, SECOND, BLOCKED, FLOATING] = [
@@ -131,7 +132,12 @@ async function expectPage(): Promise<void> {
 async function expectLocalhost(): Promise<void> {
   await sh('docker run -d --network host -v /www:/www lab httpd -f -p 127.0.0.1:82 -h /www');
   await expectHello(() => sh(`${CURL} 127.0.0.1:82/public`));
-  assert.equal(await sh(`weir run --allow localhost:82 -- --rm lab ${CURL} 127.0.0.1:82/public`), 'hello');
+  assert.equal(
+    await sh(
+      `weir run --allow localhost:82 -- --rm lab sh -c "${untilRelayed(82)}; ${CURL} 127.0.0.1:82/public"`,
+    ),
+    'hello',
+  );
 }
 
 before(

@@ -47,7 +47,8 @@ function writeSharedModule(paths: readonly string[]): string {
   // What one file has left open must not keep the results of the others waiting.
   const end = 'setTimeout(() => process.exit(), 30_000).unref();';
   const module = join(folder, 'shared.mjs');
-  writeFileSync(module, ["import { suite } from 'node:test';", ...suites, end].join('\n'));
+  const guard = `import ${JSON.stringify(import.meta.resolve('./single-mocks.js'))};`;
+  writeFileSync(module, ["import { suite } from 'node:test';", guard, ...suites, end].join('\n'));
   return module;
 }
 

@@ -118,7 +118,9 @@ test('a forced leave ignores a refusal of the cluster', async (context) => {
 });
 
 test('only a forced leave gives up on a cluster that does not answer', async (context) => {
-  const [forced, patient] = [member(context), member(context)];
+  const forced = member(context);
+  context.mock.reset();
+  const patient = member(context);
   context.mock.timers.enable({ apis: ['setTimeout'] });
   syncBuiltinESMExports();
   context.after(() => {

@@ -13,6 +13,7 @@ function cluster(t: TestContext) {
     ...{ ms: 0, isConnected: true, hasEntry: true, state: 'reachable' as Reachability | undefined },
     ...{ evicted: [] as string[], onTurn: async () => true, onEvict: async () => {}, releases: 0 },
   };
+  t.mock.reset(); // A test may build several clusters.
   t.mock.method(monotonicClock, 'now', () => world.ms);
   const [store, hosts] = [memoryStore(), new Map(Object.entries({ me: '192.0.2.1', old: '192.0.2.2' }))];
   const silence = new Silence({

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { eventually } from '../../../base/core/wait.test-support.ts';
 import { IMAGE } from '../containers.ts';
-import { runSandbox } from '../sandbox-lab.ts';
+import { runSandbox, untilRelayed } from '../sandbox-lab.ts';
 import { getsForbidden, passes } from './attempts.ts';
 import { DENIED, type Feature, KEY, METRICS } from './site.ts';
 import { PATIENT_RESOLVER } from './workload.ts';
@@ -31,23 +31,15 @@ export const SANDBOXES: readonly Feature[] = [
     name: 'requests to localhost',
     allows: {
       'a sandbox reaches one path of a port of the host, and is told of the other': async (site) => {
-        const server = `localhost:${METRICS.split(':')[1]}`;
-        const curl = [
-          'curl',
-          '-4sS',
-          '-o',
-          '/dev/null',
-          '-w',
-          '%{http_code} ',
-          `${server}/metrics`,
-          `${server}/${DENIED}`,
-        ];
-        const { stdout } = await runSandbox(
+        const port = Number(METRICS.split(':')[1]);
+        const server = `localhost:${port}`;
+        const curl = `curl -4sS -o /dev/null -w '%{http_code} ' ${server}/metrics ${server}/${DENIED}`;
+        const { stdout, stderr } = await runSandbox(
           site.hosts[1],
           ['--allow', `${server} GET /metrics`],
-          ['--rm', IMAGE, ...curl],
+          ['--rm', IMAGE, 'sh', '-c', `${untilRelayed(port)}; ${curl}`],
         );
-        assert.match(stdout, /^200 Access denied[^]*403/);
+        assert.match(stdout, /^200 Access denied[^]*403/, stdout + stderr);
       },
     },
   },
