@@ -1,14 +1,16 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { release, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Listeners, monotonicClock, type TaskOptions } from '../../base/core/index.ts';
 import { mockOf, sketchOf } from '../../base/core/sketch.test-support.ts';
+import { mockConnections } from '../../base/kernel/connections.test-support.ts';
 // past the index: only root can join the groups of netfilter's socket.
 import { libc } from '../../base/kernel/ebpf/libbpf.ts';
 import { Netlink } from '../../base/kernel/index.ts';
 import { BridgePhase } from '../../bpf/index.ts';
+import { ADMITTED } from '../../network/datapath/index.ts';
 import { Bridges } from './bridges.ts';
 import { gateAtBoot, isChosen, saveChoice } from './choice.ts';
 import { BridgedContainers, type Waiting } from './containers.ts';
@@ -36,6 +38,11 @@ class World extends HostLinks {
   task: TaskOptions | undefined;
   onLinks: Parameters<Netlink['watch']>[0] | undefined;
   wakes = 0;
+  ignored: string[] = [];
+  readonly dockerd: { proxyPath?: string } = {};
+  /** Further endpoints of the datapath, and the addresses whose containers were looked up. */
+  readonly inDatapath: { addresses: string[]; isBridged: true | undefined }[] = [];
+  readonly lookedUp: string[] = [];
 
   constructor(context: TestContext) {
     super();
@@ -82,18 +89,20 @@ class World extends HostLinks {
         datapath: {
           netlink: Object.assign(this.netlink, { watch }),
           object: { program: () => 0, maps },
-          endpoints: { list: endpoints },
+          endpoints: { list: () => [...endpoints(), ...this.inDatapath] },
         },
         endpoints: {
           list: () => [...endpoints(), { key: 'on weir' }],
           containers: () => [],
+          sandboxOf: (address) => void this.lookedUp.push(address),
           remove: async (key) => note(`remove ${key}`)(),
         },
         networks: {
-          bridges: () => (this.hasEndpoint ? [{ id: 'shop' }] : []),
+          bridges: () => (this.hasEndpoint ? [{ id: 'shop', name: 'shop', ignored: this.ignored }] : []),
           removeBridge: note('remove shop'),
         },
-        dockerd: { current: () => ({}) },
+        dockerd: { current: () => this.dockerd },
+        files: { verify: () => assert.fail('unreadable') },
         holdQueries: () => void this.steps.push('release queries'),
         onStarting: Object.assign(new Listeners(), { emit: () => [void this.steps.push('follow')] }),
         supervisor: { start },
@@ -247,4 +256,56 @@ test('turning the rules on again checks nothing and starts nothing anew', async 
   await bridges.turn(true);
   await bridges.resume();
   assert.equal(steps(), '');
+});
+
+test("the rules are not turned on without Docker's files, which turning them off does not need", async (context) => {
+  const world = new World(context);
+  const bridges = world.open();
+  await assert.rejects(bridges.turn(true), { code: 'BRIDGES_UNSUPPORTED', message: /Docker's files/ });
+  assert.deepEqual([isChosen(world.config), world.steps], [false, []]);
+  await bridges.turn(false);
+});
+
+test('the status names the options of a bridge that need the driver', async (context) => {
+  const { bridges } = await resumed(context, { hasEndpoint: true, ignored: ['weir.span=cluster'] });
+  assert.equal(bridges.status()?.state, 'warning');
+  assert.match(bridges.status()?.message ?? '', /^network shop: weir.span=cluster cannot work on a bridge/);
+});
+
+test("an update follows the name of Docker's proxy, and the end stops following Docker's records", async (context) => {
+  const { world, bridges } = await resumed(context);
+  const closeRecords = context.mock.method(DockerState.prototype, 'close');
+  world.dockerd.proxyPath = '/opt/a-long-name-of-a-proxy';
+  await world.task?.run(new AbortController().signal, () => {});
+  await bridges.close();
+  assert.deepEqual([world.settings.relayCommand, closeRecords.mock.callCount()], ['a-long-name-of-', 1]);
+});
+
+test('the open connections are read only for the containers that a start takes over', async (context) => {
+  const world = new World(context);
+  mockConnections(context, [], []);
+  const endpointOf = (address: string, isBridged?: true) => ({ addresses: [address], isBridged });
+  world.inDatapath.push(endpointOf('172.18.0.2', true));
+  context.mock.getter(Gate, 'exists', () => {
+    // The port joins between the first list of the endpoints and the second.
+    queueMicrotask(() => world.inDatapath.push(endpointOf('172.18.0.3', true), endpointOf('10.210.0.2')));
+    return false;
+  });
+  await saveChoice(world.config, true);
+  const bridges = world.open();
+  context.after(() => bridges.close());
+  await bridges.resume();
+  assert.deepEqual(world.lookedUp, ['172.18.0.3']);
+});
+
+test('the boot writes no gate in front of a running container, unless the kernel may have lost one', async (context) => {
+  const world = new World(context);
+  await saveChoice(world.config, true);
+  world.addPort(3);
+  world.addPort(4, { group: ADMITTED });
+  const mayHaveLost = release().localeCompare('5.12', 'en', { numeric: true }) < 0;
+  assert.equal(gateAtBoot(world.config), mayHaveLost);
+  world.netlink.setGroup(3, ADMITTED);
+  const close = context.mock.method(Gate.prototype, 'close', () => {});
+  assert.deepEqual([gateAtBoot(world.config), close.mock.callCount()], [true, 1]);
 });

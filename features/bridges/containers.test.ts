@@ -236,3 +236,66 @@ test('a port that is admitted keeps its endpoint if another port of its containe
     [['endpoint-3'], ['no programs']],
   );
 });
+
+test('the programs are verified before the first container needs them', (context) => {
+  const prepare = context.mock.method(BridgePorts.prototype, 'prepare');
+  setUp(context);
+  assert.equal(prepare.mock.callCount(), 1);
+});
+
+test("the host asks for a container's MAC address after its admission, but only behind a gate", async (context) => {
+  for (const phase of [BridgePhase.PHASE_ENFORCING, BridgePhase.PHASE_PASSING]) {
+    const { world, update } = setUp(context);
+    const neighbours = context.mock.method(world.netlink, 'neighbours');
+    world.phase = phase;
+    await update([endpointAt(3)]);
+    assert.equal(neighbours.mock.callCount(), Number(phase === BridgePhase.PHASE_ENFORCING));
+  }
+});
+
+test("a new agent connects an admitted port whose endpoint is not ready, and leaves weir's own endpoints alone", async (context) => {
+  const { world, agent, update } = setUp(context);
+  await update([endpointAt(3)]);
+  Object.assign(world.endpoints.get('endpoint-3')!, { state: 'restoring' });
+  const sources = world.sources();
+  const [views, attached] = [sources.endpoints.list(), sources.datapath.endpoints.list()];
+  const own = { key: 'own', state: 'ready', hostInterface: 'weir1', gatewayMac: '02:00:00:00:00:07' };
+  Object.assign(sources.endpoints, { list: () => [...views, own] });
+  Object.assign(sources.datapath.endpoints, { list: () => [...attached, own] });
+  const remove = context.mock.method(sources.endpoints, 'remove');
+  agent.containers = new BridgedContainers(sources);
+  assert.deepEqual([await update([endpointAt(3)]), remove.mock.callCount()], [CONNECTED, 0]);
+});
+
+test('a port that was admitted after the last list of links does not join again', async (context) => {
+  const { world, agent, update } = setUp(context);
+  const earlier = new HostLinks();
+  earlier.addPort(3);
+  await update([endpointAt(3)]);
+  await agent.containers.removeEnded(new HostPorts(earlier.netlink));
+  assert.deepEqual([await update([endpointAt(3)]), world.endpoints.size], [[], 1]);
+});
+
+test('an update opens the namespaces only of the containers that are not admitted', async (context) => {
+  const { world, agent, update } = setUp(context);
+  const sources = world.sources();
+  const namespaceOf = context.mock.method(sources.runtime, 'namespaceOf');
+  agent.containers = new BridgedContainers(sources);
+  await update([endpointAt(3)]);
+  namespaceOf.mock.resetCalls();
+  await update([endpointAt(3), endpointAt(4)]);
+  assert.equal(namespaceOf.mock.callCount(), 0);
+  world.addPort(4);
+  await update([endpointAt(3), endpointAt(4)]);
+  const opened = new Set(namespaceOf.mock.calls.map(({ arguments: [path] }) => path));
+  assert.deepEqual([...opened], ['/var/run/docker/netns/sandbox-4']);
+});
+
+test('a bridge without endpoints is removed, although another bridge has one', async (context) => {
+  const { world, agent, update } = setUp(context);
+  world.addPort(4, { master: 2 });
+  await update([endpointAt(3), endpointAt(4, { bridge: STRICT })], [BRIDGE, STRICT]);
+  world.bridges.set('a', { id: 'a' }).set('b', { id: 'b' }).set('c', { id: 'c' });
+  await agent.containers.removeBridges(['a', 'b'].map((id) => ({ ...BRIDGE, id })));
+  assert.deepEqual([...world.bridges.keys()].toSorted(), ['a', 'b', 'shop-id', 'strict-id']);
+});

@@ -6,6 +6,7 @@ import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 import { FakeMembership, memberOf } from '../../network/endpoint/host.test-support.ts';
 import { BRIDGED_PREFIX, type Member, type Membership } from '../../network/endpoint/index.ts';
 import { ManualSupervisor, openSubsystem } from '../../network/subsystems/node.test-support.ts';
+import { Bridges } from './bridges.ts';
 import { DockerState } from './docker-state.ts';
 import { bridgesFeature, bridgesSubsystem } from './feature.ts';
 import { BRIDGE, HostLinks, portName } from './host.test-support.ts';
@@ -61,4 +62,11 @@ test('a failure to apply the rules does not keep the agent from starting, and is
   await start.serve?.();
   await supervisor.runAll();
   assert.equal(resume.mock.callCount(), 2);
+});
+
+test('other features learn from the bridges whether rules hold for a container there', async (context) => {
+  context.mock.method(Bridges.prototype, 'covers', (id: string) => id === 'web');
+  const given: ((id: string) => boolean)[] = [];
+  await openSubsystem(bridgesSubsystem, { extensions: { isBridged: { set: given.push.bind(given) } } });
+  assert.deepEqual([given[0]?.('web'), given[0]?.('db')], [true, false]);
 });

@@ -2,13 +2,17 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { Listeners, silentLog, type TaskOptions } from '../../base/core/index.ts';
+// past the index: no request may reach the kernel's log of packets.
+import { NetlinkSocket } from '../../base/kernel/netlink/socket.ts';
 import { ManualSupervisor, openSubsystem } from '../../network/subsystems/node.test-support.ts';
 import type { Rule } from '../../policy/index.ts';
 import { entriesOf } from '../block/host.test-support.ts';
+import { ClientRecorder } from './clients/client-recorder.ts';
 import {
   firewallCommandsSubsystem,
   firewallFeature,
   hostFirewallSubsystem,
+  hostFlowsSubsystem,
   stampsSubsystem,
 } from './feature.ts';
 import { FirewallTable } from './firewall-table.ts';
@@ -202,4 +206,29 @@ test('connections in flowtables are checked from the first rule `flow add` on, a
   assert.deepEqual([offloaded.hasFlowtable, supervisor.wakeUps], [true, 1]);
   await subsystem.close?.();
   assert.equal(supervisor.tasks.size, 0);
+});
+
+test('the log of drops is read only while rules are in force, and the clients are recorded after each change', async (context) => {
+  const requests: string[] = [];
+  context.mock.method(NetlinkSocket.prototype, 'request', ({ action }: { action: string }) =>
+    requests.push(action.split(' ')[0]!),
+  );
+  context.mock.method(NetlinkSocket.prototype, 'listen', () => ({ [Symbol.dispose]: () => {} }));
+  const recorder = noteCalls(context, ClientRecorder.prototype, ['record', 'close']);
+  const [hostFirewall, supervisor] = [await new Host(context).start(), new ManualSupervisor()];
+  const subsystem = await openSubsystem(hostFlowsSubsystem, { hostFirewall, supervisor, datapath: {} });
+  await subsystem.serve?.();
+  const requestsAfter = async (change: () => unknown): Promise<string> => {
+    await change();
+    await supervisor.runAll();
+    return requests.splice(0).join();
+  };
+  assert.equal(await requestsAfter(() => {}), '');
+  assert.equal(await requestsAfter(() => hostFirewall.apply([ruleOf('world:80')], () => {})), 'listen');
+  assert.equal(supervisor.wakeUps, 2);
+  assert.equal(await requestsAfter(() => hostFirewall.setMode('off')), 'leave');
+  assert.equal(await requestsAfter(() => hostFirewall.setMode('audit')), 'listen');
+  assert.equal(await requestsAfter(() => subsystem.close?.()), 'leave');
+  assert.deepEqual([supervisor.tasks.size, recorder], [0, ['record', 'record', 'record', 'record', 'close']]);
+  await hostFirewall.close();
 });

@@ -91,3 +91,41 @@ test('an agent that ends while it rebuilds the table finishes that first', async
   await firewall.close();
   assert.deepEqual(steps, ['resume', 'write']);
 });
+
+test('a mode other than off has its sets written in advance', async (context) => {
+  const { firewall, steps } = await start(context, [OFFICE]);
+  await firewall.setMode('off');
+  assert.deepEqual(steps.splice(0), ['write']);
+  await firewall.setMode('enforce');
+  assert.deepEqual(steps.slice(0, 5), ['stage', 'write', 'part', 'part', 'write']);
+  await firewall.close();
+});
+
+test('rules whose sets need no parts cause no write in advance', async (context) => {
+  const { host, firewall, steps } = await start(context);
+  host.table.stage = () => false;
+  await firewall.prepareRules([OFFICE]);
+  await firewall.close();
+  assert.deepEqual(steps, []);
+});
+
+test('the table is written again after a part has failed, and the remaining parts follow', async (context) => {
+  const { host, firewall, steps } = await start(context);
+  context.mock.method(host.table, 'writePart', () => assert.fail('the table is gone'), { times: 1 });
+  await firewall.prepareRules([OFFICE]);
+  assert.deepEqual(steps, ['stage', 'write', 'write', 'part', 'part']);
+  await firewall.close();
+});
+
+test('postponed work waits until the policy is restored', async (context) => {
+  const { host, firewall, steps } = await start(context);
+  await firewall.close();
+  host.table.isBehind = true;
+  const catchUp = context.mock.method(host.table, 'catchUp', () => (host.table.isBehind = false));
+  const next = host.open();
+  await next.save();
+  assert.deepEqual([steps, catchUp.mock.callCount()], [['resume', 'write'], 0]);
+  await next.commit();
+  await until('the table has caught up', () => !host.table.isBehind);
+  await next.close();
+});

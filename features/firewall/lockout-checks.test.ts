@@ -25,6 +25,7 @@ const [ADMITS, CUTS, NODES] = [
   ruleOf('remote-node:22'),
 ];
 const LOCKOUT = { code: 'HOST_LOCKOUT' };
+const BRIDGED = { addresses: ['172.18.0.2'], owner: { identity: 300 }, isBridged: true };
 const CONTAINERS = [
   { addresses: ['10.210.0.2'], owner: { identity: 300 } },
   { addresses: ['10.210.0.3'], owner: { identity: RESERVED.init } },
@@ -47,7 +48,7 @@ async function start(context: TestContext, rules: Rule[] = []) {
   const lockout = new Lockout(
     {
       ...{ hostFirewall, log: silentLog, config: { masqueradePorts: MASQUERADE_PORTS } },
-      datapath: { endpoints: { list: () => CONTAINERS } },
+      datapath: { endpoints: { list: () => [...CONTAINERS, BRIDGED] } },
       labelsOf: (identity) => (identity === 300 ? ['container:app=bastion'] : ['reserved:init']),
       questions: {
         get others() {
@@ -199,4 +200,11 @@ test('block lists spare the networks that rules admit to SSH, but not all addres
     sshNetworks(compileHostPolicy(rules, { name: 'one', labels: [] })).map(([cidr]) => cidr),
     ['10.1.0.0/16', '10.4.0.0/16'],
   );
+});
+
+test("a container on one of Docker's bridges passes by its address", async (context) => {
+  const { lockout, state } = await start(context);
+  state.sessions = [{ ...SESSION, client: BRIDGED.addresses[0]! }];
+  const cuts = ['172.18.0.0/16:22', 'app=bastion:22'].map((list) => lockout.cutBy([ruleOf(list)]).length);
+  assert.deepEqual(cuts, [0, 1]);
 });

@@ -131,3 +131,17 @@ test('each port has one item for each owner, without the sockets that only reser
     '8472/UDP 0.0.0.0 kernel kernel',
   ]);
 });
+
+test("the note on containers' own addresses names each such container, and is missing without one", async () => {
+  const port = { protocol: 'tcp', address: '10.210.0.2', hostAddress: '10.210.0.2', hostPort: 80 } as const;
+  const notesOf = async (...keys: string[]): Promise<string[]> => {
+    const { notes } = await publishedOn({
+      ...NOTHING_PUBLISHED,
+      datapath: { ports: { list: () => keys.map((key) => ({ ...port, key })) } },
+      endpoints: { list: () => ['a', 'b', 'c'].map((key) => ({ key, containerName: key })) },
+    });
+    return notes;
+  };
+  assert.deepEqual(await notesOf(), []);
+  assert.match((await notesOf('a', 'c')).join(), /^ports on the own addresses of a, c are/);
+});

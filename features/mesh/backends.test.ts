@@ -84,3 +84,22 @@ test('the limit of ports is for each service, and for each container', () => {
     assert.match(backends.problem ?? '', /it declares more than 32 ports$/);
   }
 });
+
+test('a container that has left is not taken when there is room again, and a service stays while it has a port', () => {
+  const { backends, set, flush } = open(CROWD);
+  set(addressOf(1), portsOf('web', 3));
+  set(addressOf(2), 'web:4');
+  set(addressOf(3), 'db:1');
+  for (const number of [3, 2]) set(addressOf(number));
+  backends.review(CROWD);
+  assert.deepEqual([Object.keys(flush()), backends.services.length], [['web'], 1]);
+});
+
+test('a refused container is tried again only when there is more room', (context) => {
+  const { backends, set } = open(CROWD);
+  set(addressOf(1), portsOf('web', 4));
+  set(addressOf(2), 'db:1');
+  const tried = context.mock.method(backends, 'set');
+  backends.review(CROWD);
+  assert.equal(tried.mock.callCount(), 0);
+});

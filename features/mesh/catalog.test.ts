@@ -79,3 +79,26 @@ test('a refresh finds the containers of other hosts that have come and gone', ()
   catalog.refresh();
   assert.deepEqual(sent(), [`container/${ADDRESS} two`, `-container/${ADDRESS}`]);
 });
+
+test('a record has the aliases, the boot and the services of its container, but no published ports', () => {
+  const { catalog, local } = open();
+  const backend = { ports: 'web:80', defined: 'shop:81', state: 'healthy' } as const;
+  const shared = { aliases: ['api'], boot: 7, backend };
+  const labels = ['reserved:host', 'container:app=web'];
+  local.set(ADDRESS, {
+    ...containerOf('web'),
+    ...shared,
+    labels,
+    backend: { ...backend, containerId: 'c1', publish: '80:80' },
+  });
+  local.set('10.1.0.3', containerOf('db'));
+  catalog.refresh();
+  const plain = { node: 'here', network: 'app', identity: 256, labels: ['weir:network=app'] };
+  assert.deepEqual(
+    catalog.snapshot().map(([, record]) => record),
+    [
+      { ...plain, ...shared, name: 'web', labels: ['container:app=web', ...plain.labels] },
+      { ...plain, name: 'db' },
+    ],
+  );
+});

@@ -238,3 +238,13 @@ test('connect waits until the hosts of that cluster are reachable, whatever the 
   await assert.rejects(commands.disconnect('asia'), { code: 'MESH_PEER_NOT_FOUND' });
   assert.equal((await commands.disconnect('eu')).isMutual, true);
 });
+
+test('a token is made only after the mesh of this host has started, which knows its addresses', async (context) => {
+  const eu = await startSite(context, 'eu', EU);
+  const addresses: string[] = [];
+  const commands = eu.toward(eu, {
+    started: async () => void addresses.push('192.0.2.1'),
+    addresses: () => addresses,
+  });
+  assert.deepEqual(decodeToken((await commands.token({ rotate: false })).token).addresses, ['192.0.2.1']);
+});

@@ -246,3 +246,26 @@ test('of more than 256 open connections without a handshake, the oldest is close
   await open(1);
   assert.deepEqual([accepted[0]?.destroyed, accepted[1]?.destroyed], [false, true]);
 });
+
+test('a failure to connect mentions the expiry only of a token that has expired', async (context) => {
+  const [eu, us] = await Promise.all([startSite(context, 'eu', EU), startSite(context, 'us', US)]);
+  const token = decodeToken(await eu.token());
+  const failureOf = (server: { port: number }, change: object): Promise<unknown> =>
+    us
+      .toward(server)
+      .connect(encodeToken({ ...token, ...change }))
+      .catch((error: Error) => error.message);
+  assert.equal(await failureOf(eu, { secret: 'wrong' }), 'cluster eu does not accept the token');
+  assert.match(String(await failureOf({ port: 0 }, {})), /refuses the connection$/);
+  assert.match(String(await failureOf({ port: 0 }, { expires: 1 })), /refuses the connection; and .*expired/);
+  const addresses = ['127.0.0.2', '127.0.0.1'];
+  assert.equal(await failureOf(eu, { secret: 'wrong', addresses }), 'cluster eu does not accept the token');
+});
+
+test('a cluster closes the link of a caller that it has answered', async (context) => {
+  const eu = await startSite(context, 'eu', EU);
+  const link = await call(context, eu, await eu.token());
+  const end = context.mock.method(Link.prototype, 'end');
+  await answerTo(link, { ...HELLO, known: '' });
+  assert.equal(end.mock.callCount(), 1);
+});

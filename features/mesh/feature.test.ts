@@ -6,7 +6,11 @@ import { test, type TestContext } from 'node:test';
 import { Listeners, silentLog, type TaskOptions } from '../../base/core/index.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { Netlink } from '../../base/kernel/index.ts';
-import { meshMetrics, meshStatus, meshSubsystem } from './feature.ts';
+import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
+import { MESH_KEYS } from '../../cluster/index.ts';
+import { ManualSupervisor } from '../../network/subsystems/node.test-support.ts';
+import { meshCommandsSubsystem, meshMetrics, meshStatus, meshSubsystem } from './feature.ts';
+import { Joining } from './joining.ts';
 import { Mesh } from './mesh.ts';
 import type { PeerState } from './peer-view.ts';
 
@@ -117,3 +121,32 @@ for (const [host, inputs, isRemoved] of [
     await restore?.();
     assert.deepEqual([deleted, existsSync(join(stateDir, 'mesh'))], isRemoved ? [[7], false] : [[], true]);
   });
+
+test('a host answers the questions of its cluster, accepts tokens once its mesh runs, and deletes expired ones', async () => {
+  const [store, supervisor, handlers] = [
+    memoryStore(),
+    new ManualSupervisor(),
+    new Map<string, () => unknown>(),
+  ];
+  const onStart = new Listeners<[object], Promise<void>>();
+  const subsystem = await meshCommandsSubsystem.open({
+    ...{ supervisor, cluster: { store }, log: silentLog, mesh: { onStart, current: { states: () => [US] } } },
+    questions: { handle: (name: string, handler: () => unknown) => handlers.set(name, handler) },
+  } as never);
+  assert.deepEqual(
+    [[...handlers.keys()], handlers.get('mesh-states')?.()],
+    [['mesh-check', 'mesh-states'], [US]],
+  );
+  const started = { joining: undefined as unknown };
+  await Promise.all(onStart.emit(started));
+  assert.ok(started.joining instanceof Joining);
+  await store.put(`${MESH_KEYS.tokens}old`, { secret: 'secret', expires: 1 });
+  await supervisor.runAll();
+  await subsystem.close?.();
+  assert.deepEqual([await store.list(MESH_KEYS.tokens), supervisor.tasks.size], [[], 0]);
+});
+
+test('the line of the status counts no further faults while all are listed, and a connected cluster can have some', () => {
+  const faults = ['a', 'b', 'c'].map((message) => ({ message }));
+  assert.equal(meshStatus(EU, [{ ...US, faults }])?.message, 'a; b; c');
+});

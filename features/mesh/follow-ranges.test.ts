@@ -36,7 +36,9 @@ async function followRanges(context: TestContext, restored: { cidr: string }[] =
     },
     endpoints: { updateMeshRoutes: note('route'), meshSandboxes: () => ['stopped'] },
     runtime: { namespaceOf: () => undefined },
-    supervisor: { start: (task: TaskOptions) => (tasks.push(task), { wake: note('wake') }) },
+    supervisor: {
+      start: (task: TaskOptions) => (tasks.push(task), { wake: note('wake'), stop: note('stop') }),
+    },
   } as never);
   await subsystem.serve?.();
   const runWith = async (...foreign: typeof meshPrefixes.foreign): Promise<string> => {
@@ -45,7 +47,7 @@ async function followRanges(context: TestContext, restored: { cidr: string }[] =
     for (const { run } of tasks) await run(new AbortController().signal, () => {});
     return steps.splice(0).join(', ');
   };
-  return { remotes, tasks, runWith };
+  return { remotes, tasks, runWith, subsystem, steps };
 }
 
 test('the ranges are stored, closed and routed from the first other cluster on, and after each change', async (context) => {
@@ -139,4 +141,13 @@ test('a container that has stopped has no sockets, whether its namespace is gone
 
 test('the tasks start with the agent if another cluster is connected already', async (context) => {
   assert.notEqual((await followRanges(context, [{ cidr: FORMER.cidr }])).tasks.length, 0);
+});
+
+test('the tasks end with the agent', async (context) => {
+  const { subsystem, tasks, steps } = await followRanges(context, [{ cidr: FORMER.cidr }]);
+  await subsystem.close?.();
+  assert.deepEqual(
+    steps,
+    tasks.map(() => 'stop'),
+  );
 });

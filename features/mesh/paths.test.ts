@@ -151,6 +151,17 @@ test('a round of probes that finds nothing new leaves no work', async (context) 
   assert.equal(paths.isDue, false);
 });
 
+test('a host is not answering for the device until a probe returns, and no links are read without paths', async (context) => {
+  const { kernel, paths, set, probe } = await openPaths(context);
+  kernel.largestProbe = -1;
+  probe(7);
+  await paths.apply(true);
+  assert.equal(kernel.peers.at(-1)?.get(HOST_RECORD.publicKey)?.isAnswering, false);
+  await set();
+  kernel.datapath.uplinks.onRefresh.emit();
+  assert.deepEqual([paths.hasOtherRoutes(), kernel.linkLists], [false, 1]);
+});
+
 test('the sockets of the paths are closed with them', (context) => {
   const kernel = new FakeKernel(context);
   const own = Object.getOwnPropertyDescriptor(Probes.prototype, Symbol.dispose)!;

@@ -186,3 +186,9 @@ test('a host whose key or session is no text has no key', () => {
 test('a backend that is no object becomes null', () => {
   assert.equal(accepted({ backend: 'web:80' }).backend, null);
 });
+
+test('a container keeps only a whole number as its boot, and a backend only the fields that it has', () => {
+  assert.deepEqual([accepted({ boot: 7 }).boot, 'boot' in accepted({ boot: 7.5 })], [7, false]);
+  assert.deepEqual(accepted({ backend: { state: 'healthy' } }).backend, { state: 'healthy' });
+  assert.equal(accepted({ backend: null }).backend, null);
+});

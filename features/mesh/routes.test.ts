@@ -4,6 +4,7 @@ import { type Call, Listeners, silentLog } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import type { AuditLog } from '../../base/feature/index.ts';
 import type { MeshSettings } from '../../cluster/index.ts';
+import { DeclaredRules } from '../../policy/index.ts';
 import { US } from './peer.test-support.ts';
 import { auditPeers, checkHost, commandsOptions, meshRoutes, type MeshSources } from './routes.ts';
 import { startSite } from './site.test-support.ts';
@@ -79,4 +80,26 @@ test('a cluster that connects, connects anew or disconnects is audited, and a ch
     settings.onChange.emit();
   }
   assert.deepEqual(events, ['mesh.peer-added', 'mesh.peer-removed', 'mesh.peer-added', 'mesh.peer-removed']);
+});
+
+test('a host refuses a cluster with the name of a Compose project only if that has containers, and rules name it', async () => {
+  const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
+  const [ofProject, naming] = ['container:com.docker.compose.project=us', 'container:weir.egress=db@us:5432'];
+  const clashes = async (...labels: string[]): Promise<boolean> => {
+    const all = labels.map((label) => ({ labels: [label, 'weir:network=app'] }));
+    const host = hostWith({
+      datapath: { uplinks: { current: [] }, enforcement: { identities: { all } } },
+      policyLabels: { rulesOf: (each: string[]) => declared.of(each) },
+    });
+    return 'clash' in (await checkHost(host, { self: EU, peer: US }));
+  };
+  assert.deepEqual(
+    [await clashes(ofProject), await clashes(naming), await clashes(ofProject, naming)],
+    [false, false, true],
+  );
+});
+
+test('a host without a cluster has a healthy mesh without members', async () => {
+  const status = await meshRoutes(hostWith()).getMesh!(sketchOf<Call<'getMesh'>>({}));
+  assert.deepEqual(status, { healthy: true, clusters: [], unchecked: [] });
 });

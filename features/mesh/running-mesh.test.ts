@@ -12,11 +12,16 @@ import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 import { Link, MESH_KEYS, type MeshPeer } from '../../cluster/index.ts';
 import type { SharedContainer } from '../multi-host/index.ts';
+import { Catalog } from './catalog.ts';
 import { Dialer } from './dialer.ts';
+import { Importer } from './importer.ts';
 import { type Caller, dial } from './link.ts';
-import { Mesh } from './mesh.ts';
+import { Mesh, Peer } from './mesh.ts';
 import type { MeshOptions } from './options.ts';
+import { OwnCluster } from './own-cluster.ts';
 import { FakeKernel } from './paths.test-support.ts';
+import { Paths } from './paths.ts';
+import { PeerRecords } from './peer-records.ts';
 import { added, addressOf, HOST_RECORD, US } from './peer.test-support.ts';
 import { HOST } from './records.ts';
 import { type Delivery, Session } from './session.ts';
@@ -115,7 +120,7 @@ async function startMesh(context: TestContext) {
   const server = listening.mock.calls[0]!.this as Server;
   const { port } = server.address() as AddressInfo;
   const call = (caller: Caller, secret: string) => dial({ address: '127.0.0.1', port }, caller, secret);
-  return { kernel, host, agent, restore, call, server, shared: cluster.store };
+  return { kernel, host, agent, restore, call, server, store, shared: cluster.store };
 }
 
 /** Plays a host of `us` with one container, and waits until that is known. */
@@ -262,4 +267,106 @@ test("a problem with the own cluster's names is a fault of each connection", asy
   const { host, agent } = await startMesh(context);
   host.nameMap.omitted = 2;
   assert.match(JSON.stringify(agent.mesh.states()[0]?.faults), /no room for 2 names/);
+});
+
+test("a first snapshot has this host and the containers that ran before the agent's start", async (context) => {
+  const started = await startMesh(context);
+  const { host, agent, restore } = started;
+  await agent.mesh.close();
+  const web = sketchOf<SharedContainer>({ name: 'web', network: 'app', labels: [], mesh: ['app'] });
+  host.local.set('10.1.0.2', web);
+  const refresh = context.mock.method(Catalog.prototype, 'refresh');
+  agent.mesh = await restore();
+  const records = (refresh.mock.calls[0]!.this as Catalog).snapshot();
+  assert.deepEqual(
+    records.map(([key]) => key),
+    ['host/here', 'container/10.1.0.2'],
+  );
+  assert.deepEqual(
+    [Object.keys(records[0]![1]!).toSorted(), agent.mesh.addresses()],
+    [['address', 'publicKey', 'session'], ['192.0.2.7']],
+  );
+});
+
+test('a host tells the other clusters why it has no device', async (context) => {
+  const { kernel, host } = await startMesh(context);
+  const describe = context.mock.method(OwnCluster.prototype, 'describe');
+  await host.runTasks(true);
+  assert.equal(describe.mock.callCount(), 0);
+  Object.assign(kernel, { failure: 'no WireGuard', now: 5_000 });
+  await host.runTasks(true);
+  assert.equal(describe.mock.calls[0]?.arguments[0].problem, 'no WireGuard');
+});
+
+test('the paths are computed again only after a change, and a changed route is found within eleven seconds', async (context) => {
+  const started = await startMesh(context);
+  const { kernel, host, agent } = started;
+  await connectUs(started);
+  const set = context.mock.method(Paths.prototype, 'set');
+  const readRoutes = context.mock.method(Paths.prototype, 'hasOtherRoutes');
+  const runSeconds = async (): Promise<number[]> => {
+    for (let second = 0; second < 11; second++) await host.runTasks(true);
+    return [set.mock.callCount(), readRoutes.mock.callCount()];
+  };
+  assert.deepEqual(await runSeconds(), [0, 1]);
+  const healthEvents = agent.mesh.view.onHealth.count;
+  kernel.routeMtus.set(HOST_RECORD.address, 1_200);
+  assert.deepEqual(await runSeconds(), [1, 2]);
+  assert.ok(kernel.written.at(-1)![0]! < 1_200 && agent.mesh.view.onHealth.count > healthEvents);
+});
+
+test('each second, the links are kept, names are completed, and new records are copied to the local store', async (context) => {
+  const started = await startMesh(context);
+  const { host, store } = started;
+  await connectUs(started);
+  const keepLinks = context.mock.method(Peer.prototype, 'keepLinks');
+  const complete = context.mock.method(host.nameMap, 'complete');
+  await host.runTasks(true);
+  const copies = async (): Promise<number> => (await store.list('cluster/mesh/')).length;
+  assert.deepEqual([keepLinks.mock.callCount(), complete.mock.callCount(), await copies()], [1, 1, 2]);
+  const keepCopy = context.mock.method(PeerRecords.prototype, 'keepCopy');
+  const retry = context.mock.method(Importer.prototype, 'retry');
+  await host.runTasks(true);
+  assert.deepEqual([keepCopy.mock.callCount(), retry.mock.callCount()], [0, 0]);
+  host.peers.clear();
+  host.onSettings.emit();
+  await host.runTasks();
+  assert.equal(await copies(), 0);
+});
+
+test('with two other clusters, the containers of one are retried and copied, although the other has no work', async (context) => {
+  const started = await startMesh(context);
+  const { host, agent, store } = started;
+  host.peers.set('asia', { ...US, name: 'asia', index: 1, cidr: '10.223.0.0/16' });
+  host.onSettings.emit();
+  await host.runTasks();
+  host.isFull = true;
+  await connectUs(started);
+  host.isFull = false;
+  await host.runTasks(true);
+  assert.deepEqual([host.remotes.size, (await store.list('cluster/mesh/')).length], [1, 2]);
+  assert.deepEqual(
+    agent.mesh.states().map(({ name, containers }) => `${name} ${containers}`),
+    ['us 1', 'asia 0'],
+  );
+});
+
+test('the followers of the view hear of a new container, and the end closes the paths', async (context) => {
+  const started = await startMesh(context);
+  const { kernel, agent } = started;
+  const changed: string[] = [];
+  agent.mesh.view.onChange.add((addresses) => void changed.push(...addresses));
+  await connectUs(started);
+  await agent.mesh.close();
+  assert.deepEqual([changed, kernel.isClosed], [[addressOf(2)], true]);
+});
+
+test('no probes are sent without another cluster', async (context) => {
+  const { host } = await startMesh(context);
+  host.peers.clear();
+  host.onSettings.emit();
+  await host.runTasks();
+  const probe = context.mock.method(Paths.prototype, 'probe');
+  await host.runTasks(true);
+  assert.equal(probe.mock.callCount(), 0);
 });

@@ -88,3 +88,12 @@ test('only another cluster with a common address overlaps', () => {
   const peers = [US, { name: 'asia', cidr: '10.222.4.0/24' }, { name: 'far', cidr: '10.9.0.0/16' }];
   assert.match(findOverlaps(US, peers).join('\n'), /^its range overlaps that of cluster asia.*$/);
 });
+
+test('hosts are listed by name, and a cluster without known hosts has no containers to keep', () => {
+  const hosts = new Map(['b', 'c', 'a'].map((name) => [name, HOST_RECORD]));
+  assert.deepEqual(
+    stateWith(undefined, { hosts }).hosts.map(({ name }) => name),
+    ['a', 'b', 'c'],
+  );
+  assert.match(faultsWith(undefined, { source: undefined }), /^- TCP: no host .* keeps the containers/);
+});

@@ -88,3 +88,12 @@ test('a certain mistake is named before a likely one, and only labels of rules c
   assert.equal(denialHint(['container:other=a.io'], denial), undefined);
   assert.match(denialHint(['container:app=a', 'weir:image-egress=a.io'], denial) ?? '', /add www\.a\.io/);
 });
+
+test('a mistake in a path is certain without a request only on the port of HTTPS', () => {
+  assert.equal(hintFor('web:8080 GET /a/*', { port: 8080, names: [] }), undefined);
+});
+
+test('the hints stay right after more lists than are kept', () => {
+  for (let at = 0; at < 260; at++)
+    assert.equal(hintFor(`n${at}.io`, { names: [`a.n${at}.io`] }), `add a.n${at}.io`);
+});

@@ -1,12 +1,13 @@
 /** When an entry of `weir review` begins and ends, and how those of several hosts become one list. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DROP_POLICY_DENIED } from '../../../base/core/index.ts';
+import { type api, DROP_POLICY_DENIED } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import type { FlowKind } from '../../../observe/index.ts';
+import { PolicyView } from '../policy-view.ts';
 import { DB_OUT, DB_WEB, enforcedSite, manyServers, Site, WEB_DB } from '../site.test-support.ts';
 import { mergeEntries, withOneForScanners } from './decisions.ts';
-import type { OpenEntry } from './open-entries.ts';
+import { OpenEntries, type OpenEntry } from './open-entries.ts';
 
 function entryOf(text: string, firstSeen = 1): OpenEntry {
   const [kind, client, server] = text.split(' ') as [OpenEntry['kind'], string, string];
@@ -143,4 +144,34 @@ test('a new connection is not listed once it is allowed, or if its client has th
   await site.protect('learn', { seconds: 60 });
   site.connect(WEB_DB, 'feeds 20.0.0.1 443', 'feeds 10.0.0.1 22');
   assert.deepEqual(await site.open(), ['new feeds 10.0.0.1 22/tcp']);
+});
+
+test('a new connection needs a lookup of its names only while something learns, and once for each kind of flow', async (context) => {
+  const site = new Site(['shop/db']);
+  await site.protect('enforce', { names: ['shop'] });
+  site.connect(DB_OUT);
+  const flow = sketchOf<FlowKind>({ ...site.protector.entries.list()[0]!.flow! });
+  const withOwnNames = context.mock.fn((each: api.Flow) => each);
+  const entries = new OpenEntries({
+    ...{ view: () => site.protector.view(), revision: () => site.policy.revision },
+    ...{ members: () => [], withOwnNames, keepMs: 1_000 },
+  });
+  const occurrence = { time: 0n, sourcePort: 1, path: undefined, latencyMs: undefined };
+  const allowed = { ...flow, type: 'policy-verdict', verdict: 'allowed' } as const;
+  for (const each of [allowed, { ...flow, ctState: 'reply' } as const, flow, flow])
+    entries.addFlow(each, occurrence);
+  assert.deepEqual([withOwnNames.mock.callCount(), entries.list()[0]?.count], [1, 2]);
+});
+
+test('an open entry is not traced again while the rules stay the same', async (context) => {
+  const site = await enforcedSite();
+  site.connect(DB_OUT);
+  const trace = context.mock.method(PolicyView.prototype, 'trace');
+  await site.protector.report();
+  assert.equal(trace.mock.callCount(), 0);
+  await site.protect('remove', { entries: ['api.example:443/tcp'] });
+  await site.protector.report();
+  trace.mock.resetCalls();
+  await site.protector.report();
+  assert.equal(trace.mock.callCount(), 0);
 });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { silentLog, Supervisor } from '../../../base/core/index.ts';
+import { silentLog, Supervisor, type Task, type TaskOptions } from '../../../base/core/index.ts';
+import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { ConnectionKind, EMPTY_CONFIG, PolicyVerdict } from '../../../bpf/index.ts';
 import type { PolicyKey } from '../../../bpf/index.ts';
 import { CONNECTIONS, type PolicyEntry } from '../../../policy/index.ts';
@@ -240,4 +241,47 @@ test('an allow for some connections is written with the kinds that it applies to
     Array.from(fake.maps.policy.entries(), ([, { verdict }]) => verdict),
     [PolicyVerdict.VERDICT_ALLOW, PolicyVerdict.VERDICT_PUBLISHED, PolicyVerdict.VERDICT_SOME | near],
   );
+});
+
+test('a kept subject has its present entries in each new generation, also after additions and removals', () => {
+  const { fake, map } = setUp();
+  const keep = (): string[] => {
+    map.replace(new Map(), undefined, 0, new Set([256]));
+    return present(fake, map.generation);
+  };
+  map.replace(new Map([256, 257].map((subject) => [subject, [entry(300)]])));
+  assert.deepEqual(keep(), ['2: 256 300 0']);
+  map.add(256, [entry(301)]);
+  assert.deepEqual(keep(), ['3: 256 300 0', '3: 256 301 0']);
+  map.remove([300]);
+  assert.deepEqual([keep(), map.size], [['4: 256 301 0'], 1]);
+  map.close();
+});
+
+test('only the first policy of a process lists the keys of the map', (context) => {
+  const { fake, map } = setUp();
+  map.replace(new Map([[256, [entry(300)]]]));
+  const keys = context.mock.method(fake.maps.policy.map, 'keys');
+  map.replace(new Map([[256, [entry(301)]]]));
+  map.close();
+  assert.equal(keys.mock.callCount(), 0);
+});
+
+test('the task that deletes a generation ends with its work, or with the map', async () => {
+  const [fake, tasks] = [fakeMaps(), new Set<TaskOptions>()];
+  const start = (task: TaskOptions): Task => {
+    tasks.add(task);
+    return { wake: () => {}, stop: async () => void tasks.delete(task) };
+  };
+  const map = new PolicyMap(fake.maps, sketchOf<Supervisor>({ start }));
+  const replace = (peer: number): void => map.replace(new Map([[256, [entry(peer)]]]));
+  for (const peer of [300, 301]) replace(peer);
+  for (const each of tasks) await each.run(new AbortController().signal, () => {});
+  assert.deepEqual([present(fake), tasks.size], [['2: 256 301 0'], 0]);
+  assert.equal(fake.maps.config.get(0), undefined);
+  replace(302);
+  const [task] = tasks;
+  map.close();
+  await task?.run(new AbortController().signal, () => {});
+  assert.deepEqual([present(fake).length, tasks.size], [2, 0]);
 });
