@@ -223,3 +223,11 @@ test('no domain is deleted from a list whose domains cannot be read, and the sta
   await assert.rejects(all.delete('a', ['a.test']), INVALID);
   assert.doesNotMatch(all.status()?.message ?? '', /0 domains/);
 });
+
+test('a list with only domains exists, and an import reports its skipped lines also without any domain left', async (context) => {
+  const { all } = await open(context);
+  await all.add('a', ['ads.test']);
+  assert.deepEqual([all.has('a'), all.status()?.state], [true, 'ok']);
+  const { domains, skipped } = await all.import('a', file('! x\n/a/'), { allowEmpty: true });
+  assert.deepEqual([domains, skipped, all.has('a')], [0, 1, false]);
+});

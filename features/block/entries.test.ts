@@ -107,3 +107,27 @@ test('a single address stays although it is a hole, and an entry that is a hole 
   const entries = Entries.of(prefixes('9.9.9.9', '10.0.0.0/8'));
   assert.deepEqual(textsOf(entries.around(prefixes('9.9.9.9', '10.0.0.0/8', '11.0.0.0/8'))), ['9.9.9.9']);
 });
+
+test('an operation that removes no entry returns the same set', () => {
+  const entries = Entries.of(prefixes('9.9.9.9', '10.0.0.0/8'), 50);
+  for (const same of [
+    entries.without(Entries.of(prefixes('8.8.8.8'))),
+    entries.changedFrom(Entries.NONE),
+    entries.around(prefixes('11.0.0.0/8')),
+  ])
+    assert.equal(same, entries);
+});
+
+test('a set keeps the memory that it was built in only if it fills most of it', () => {
+  const words = new Uint32Array(120);
+  assert.equal(Entries.atStartOf(words, 114).words.buffer, words.buffer);
+  assert.equal(Entries.atStartOf(words, 6).words.buffer.byteLength, 24);
+});
+
+test('the prefixes of each family are listed apart, also those of IPv6 below the mapped range', () => {
+  const entries = Entries.of(prefixes('::5', '10.0.0.0/8', '2001:db8::1'));
+  assert.deepEqual(
+    ([4, 6] as const).map((family) => Array.from(entries.ofFamily(family), prefixText)),
+    [['10.0.0.0/8'], ['::5', '2001:db8::1']],
+  );
+});

@@ -77,3 +77,17 @@ test('an operation that changes nothing returns the same set, so that the kernel
   assert.equal(await changeInTurns(large, (part) => part), large);
   assert.equal(await withoutInTurns(large, large), Entries.NONE);
 });
+
+test('a large list is not walked if the other list is empty', async () => {
+  const { result, turns } = await countTurns(async () => [
+    await withoutInTurns(EVEN, Entries.NONE),
+    await withoutInTurns(Entries.NONE, EVEN),
+    await countWithoutInTurns(EVEN, Entries.NONE),
+    await countWithoutInTurns(Entries.NONE, EVEN),
+  ]);
+  assert.deepEqual([result[0] === EVEN, ...result.slice(1), turns], [true, Entries.NONE, EVEN.size, 0, 0]);
+});
+
+test('a small list is hashed within its turn of the event loop', async () => {
+  assert.equal((await countTurns(() => digestInTurns(createHash('sha256'), FEW))).turns, 0);
+});

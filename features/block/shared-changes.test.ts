@@ -155,3 +155,38 @@ test('only a late change gets the time that is left, and only if it has an end',
   await shared.receive(changeAt(3, 'c'), NO_BODY, true);
   assert.deepEqual(seconds, [60, 10, undefined]);
 });
+
+test('only an import has a body, which the next agent has too, until a later import replaces it', async (context) => {
+  const folder = scratchFolder(context);
+  const log = new ChangeLog(folder);
+  const importAt = (time: number): SharedChange => ({ id: `${time}-0`, list: 'l', how: 'import', query: {} });
+  for (const change of [importAt(1), importAt(2), changeAt(3, 'a')]) {
+    log.state.upToDate.add('host2');
+    log.add(change, Buffer.from(change.id));
+    await log.save();
+  }
+  const next = new ChangeLog(folder);
+  const bodies = await Promise.all(next.current().map((change) => next.readBody(change)));
+  assert.deepEqual(
+    [bodies.map(String), readdirSync(folder), next.state.upToDate.size],
+    [['2-0', ''], ['2-0.gz', 'changes.json'], 0],
+  );
+});
+
+test("a command's change follows those of a clock that is ahead, and is stored at once", async (context) => {
+  const { folder, shared, receive } = open(context);
+  context.mock.method(Date, 'now', () => 1_000);
+  await receive(changeAt(1, 'a', { id: '00000000005000-0' }));
+  assert.equal(new ChangeLog(folder).current().length, 1);
+  const result = { list: 'l', entries: 0, added: 0, removed: 0, warnings: [] };
+  for (const [entry, query] of Object.entries({ b: {}, c: { seconds: 60 } }))
+    await shared.originate({ how: 'add', list: 'l', entries: [entry], query }, async () => result, []);
+  assert.deepEqual(
+    new ChangeLog(folder).current().map(({ id, expiresAt }) => [Number.parseInt(id, 10), expiresAt]),
+    [
+      [5000, undefined],
+      [5001, undefined],
+      [5002, 61_000],
+    ],
+  );
+});

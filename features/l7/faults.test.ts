@@ -35,3 +35,10 @@ test("after a failed update, the listeners of the other proxy do not count as a 
     withoutListeners(redirect, [kafkaProxy(folder, true)], () => new Set([FIRST_PORT + slot]));
   assert.deepEqual([withListener(SLOTS.http.first), withListener(SLOTS.kafka.first + 1)], [[record], []]);
 });
+
+test('no listeners are read without a namespace, or for a proxy without slots', () => {
+  const portsIn = (): never => assert.fail('the listeners were read');
+  const proxy = kafkaProxy('', false);
+  assert.deepEqual(withoutListeners({ path: undefined }, [proxy], portsIn), []);
+  assert.deepEqual(withoutListeners(redirect, [{ ...proxy, assigned: [] }], portsIn), []);
+});

@@ -4,7 +4,7 @@ import type { SlotKey } from '../../bpf/index.ts';
 import type { RequestFilter } from '../../policy/index.ts';
 import { HTTP, KAFKA, MemoryDatapath, ownerOf, TLS } from './requests.test-support.ts';
 import { ENDS, GET, https } from './interception/slot-completer.test-support.ts';
-import { deleteLeakedSlots, deleteOtherSlots, listSlotKeys, readSlots } from './slot-map.ts';
+import { deleteLeakedSlots, deleteOtherSlots, listSlotKeys, readSlots, writeSlots } from './slot-map.ts';
 import { type Plan, slotKeyText, Slots } from './slots.ts';
 
 const OPENING: RequestFilter = { kind: 'tls', layers: [[https('a.example')]] };
@@ -174,4 +174,21 @@ test('the slots of the sets in the request map are not leaked', () => {
   ]);
   deleteLeakedSlots(datapath);
   assert.deepEqual(readSlots(datapath), [[key(1, 2), 1]]);
+});
+
+test('slots that the datapath has are neither written nor deleted again', (context) => {
+  const datapath = new MemoryDatapath();
+  const { slot } = datapath.object.maps;
+  slot.set(key(1), 1);
+  const [written, deleted] = [context.mock.method(slot, 'setAll'), context.mock.method(slot, 'deleteAll')];
+  const { assigned } = plan([key(1), key(2)], [HTTP, HTTP]);
+  writeSlots(datapath, assigned, (number) => number);
+  deleteOtherSlots(datapath, assigned);
+  assert.deepEqual([written.mock.calls[0]?.arguments[0], deleted.mock.callCount()], [[[key(2), 2]], 0]);
+});
+
+test('the containers are not listed on a host without rules on requests', () => {
+  const datapath = new MemoryDatapath();
+  datapath.endpoints.list = () => assert.fail('the containers were listed');
+  assert.deepEqual(listSlotKeys(datapath), []);
 });

@@ -52,3 +52,28 @@ test('a port is not relayed if it is denied, or if the proxy has to check its re
 test('a connection that is allowed only with rules on requests is not relayed directly', () => {
   assert.equal(mayRelay({ verdict: 'allowed', requestRules: [{}] }), false);
 });
+
+test('listeners are updated before a start and after new rules, checked only while there are any, and closed at the end', async () => {
+  const [onStarting, onApplied] = [new Listeners(), new Listeners()];
+  const [steps, tasks] = [[] as string[], [] as TaskOptions[]];
+  const start = (options: TaskOptions): Task => {
+    tasks.push(options);
+    return { wake: () => void steps.push('wake'), stop: async () => void steps.push('stop') };
+  };
+  const events = sketchOf<RelayEvents>({
+    datapath: { onLinkChange: new Listeners(), onActivated: new Listeners(), enforcement: { onApplied } },
+    onStarting,
+    supervisor: { start },
+  });
+  const found = [true, false];
+  const update = (): boolean => (steps.push('update'), found.shift() ?? assert.fail('the port is in use'));
+  const following = followContainers({ update, close: () => void steps.push('close') }, events);
+  await following.serve();
+  const run = (): unknown => tasks[0]?.run(new AbortController().signal, () => {});
+  assert.deepEqual([run(), run()], [1_000, undefined]);
+  steps.length = 0;
+  onStarting.emit();
+  onApplied.emit();
+  await following.close();
+  assert.deepEqual(steps, ['update', 'wake', 'wake', 'stop', 'close']);
+});

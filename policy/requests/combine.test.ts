@@ -1,10 +1,11 @@
 /** The filter of a port for which several items allow requests. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { PortRule } from '../rule.ts';
-import { type Grant, intersectFilters, uniteGrants, withSecrets } from './combine.ts';
+import type { DeniedName, PortRule } from '../rule.ts';
+import { type Grant, intersectFilters, uniteGrants, withDenials, withSecrets } from './combine.ts';
 import type { RequestFilter } from './filter.ts';
-import { splitPortRule } from './port-rule.ts';
+import { portRequestKind, usedRequestKinds } from './kinds.ts';
+import { hasRequestRules, splitPortRule } from './port-rule.ts';
 
 const GET = { method: 'GET' };
 const LOGGED = { headerMatches: [{ name: 'a', mismatch: 'LOG' as const }] };
@@ -92,4 +93,88 @@ test('layers of different kinds allow nothing, and only TLS gets secrets', () =>
     [tls, kafka].map((filter) => withSecrets(filter, { secrets: ['s'] })),
     [{ ...tls, secrets: ['s'] }, kafka],
   );
+});
+
+test('each kind of clause remembers that its grant only learns', () => {
+  const ports = [{ port: '443', protocol: 'TCP' as const }];
+  const learns = (fields: object, isLearning?: true): boolean[] | undefined => {
+    const [requests] = splitPortRule({ ports, ...fields }, ['a.io']);
+    const filter = uniteGrants([{ rule: 1, requests, names: ['a.io'], isLearning }]);
+    return filter?.layers.flat().map((clause) => 'isLearning' in clause);
+  };
+  assert.deepEqual([learns(HTTP, true), learns(NAMED, true)], [[true], [true]]);
+});
+
+test('an intersection originates TLS if any of its filters does', () => {
+  const filters = [unite([HTTP])!, unite([{ ...HTTP, originatingTLS: SECRET }])!];
+  assert.deepEqual(intersectFilters(filters), {
+    ...filters[1],
+    layers: filters.flatMap((filter): unknown[] => filter.layers),
+  });
+});
+
+const ELSEWHERE: DeniedName = { text: '', name: 'a.io', method: 'PUT' };
+const AT_SERVER: DeniedName = { ...ELSEWHERE, anyHost: true };
+const denials = (...sites: DeniedName[]) => sites.map((match) => ({ rule: 9, match }));
+
+test("a network's rules allow nothing if their proxy cannot enforce the client's denials", () => {
+  const isClosed = (kind: 'http' | 'kafka' | 'tls', port: number, limits: number, ...sites: DeniedName[]) => {
+    const filter = { ...unite([{ http: HTTP, kafka: KAFKA, tls: NAMED }[kind]])!, limits };
+    return withDenials(filter, denials(...sites), port)?.layers[0]?.length === 0;
+  };
+  assert.ok(isClosed('kafka', 9092, 1, ELSEWHERE));
+  assert.ok(isClosed('http', 443, 1, ELSEWHERE, AT_SERVER));
+  assert.ok(!isClosed('http', 443, 0, AT_SERVER));
+  assert.ok(!isClosed('http', 443, 1, ELSEWHERE));
+  assert.ok(!isClosed('http', 80, 1, AT_SERVER));
+  assert.ok(!isClosed('tls', 443, 1, AT_SERVER));
+});
+
+test("the client's own rules for Kafka get no denials", () => {
+  const kafka = unite([KAFKA]);
+  assert.equal(withDenials(kafka, denials(ELSEWHERE), 9092), kafka);
+});
+
+test('a denial applies to any host of its server only for operations, or to refuse other protocols', () => {
+  const anyHost = (filter: RequestFilter | undefined, port: number, site = AT_SERVER): unknown =>
+    withDenials(filter, denials(site), port)?.denied?.[0]?.match.anyHost;
+  const body = { kind: 'mcp' as const, operations: [] };
+  assert.deepEqual([anyHost(undefined, 443), anyHost(undefined, 80, { ...AT_SERVER, body })], [true, true]);
+  assert.deepEqual([anyHost(unite([NAMED]), 443), anyHost(undefined, 80)], [undefined, undefined]);
+  assert.deepEqual(withDenials(undefined, denials(ELSEWHERE), 443)?.denied, denials(ELSEWHERE));
+});
+
+test('a port rule has the kind of its first rules, and only a list with entries restricts', () => {
+  const rules = [
+    HTTP,
+    { rules: { http: [] } },
+    { terminatingTLS: SECRET },
+    KAFKA,
+    NAMED,
+    { serverNames: [] },
+    {},
+  ].map((fields): PortRule => ({ ports: [], ...fields }));
+  assert.deepEqual(rules.map(portRequestKind), ['http', 'http', 'http', 'kafka', 'tls', 'tls', undefined]);
+  assert.deepEqual(rules.map(hasRequestRules), [true, false, true, true, true, false, false]);
+});
+
+test('a secret of any rule needs the proxy for TLS', () => {
+  const plain = { endpointSelector: {} };
+  assert.deepEqual([...usedRequestKinds([plain])], []);
+  assert.deepEqual(
+    [...usedRequestKinds([plain, { ...plain, secret: { name: 'key', names: ['a.io'] } }])],
+    ['tls'],
+  );
+});
+
+test('HTTP rules for a name are intercepted on port 443 only, unless the rule has a certificate', () => {
+  const ports = ['80', '443'].map((port) => ({ port, protocol: 'TCP' as const }));
+  const partsOf = (rule: PortRule): unknown[] =>
+    splitPortRule(rule, ['a.io']).map((part) => {
+      const { isHttps, hasOrigin, serverNames } = part.intercepted?.[0]?.inside ?? {};
+      return [part.ports.map(({ port }) => port).join(), isHttps, hasOrigin, serverNames];
+    });
+  assert.deepEqual(partsOf({ ports: ports.slice(1), ...HTTP, ...NAMED }), [['443', true, true, ['n.io']]]);
+  assert.deepEqual(partsOf({ ports, ...HTTP })[1], ['80', undefined, undefined, undefined]);
+  assert.deepEqual(partsOf({ ports, terminatingTLS: SECRET })[1], ['80', undefined, false, undefined]);
 });

@@ -139,3 +139,34 @@ test('a query does not make a request match a denied tool of MCP, whose calls ar
   const mcp = { path: '/mcp', body: { kind: 'mcp' as const, operations: ['delete'] } };
   assert.equal(isDenied(mcp, { path: '/mcp?query=%7Bme%7D' }), false);
 });
+
+test('a denied push matches only at its own path, because another path is another repository', () => {
+  const body = { kind: 'git' as const, operations: ['push refs/heads/main'] };
+  assert.deepEqual(
+    ['/a', '/b'].map((path) => isDenied({ path: '/a', body }, { method: 'POST', path, body })),
+    [true, false],
+  );
+});
+
+test('at another path, a denied tool matches its calls and streams, but no body of another kind', () => {
+  const body = { kind: 'mcp' as const, operations: ['tool delete'] };
+  const grpc = ['Content-Type', 'application/grpc'] as const;
+  for (const [request, expected] of [
+    [{ method: 'POST', body }, true],
+    [{ method: 'POST', path: '/?a', body: { kind: 'mcp', operations: ['tool read'] } }, false],
+    [{ method: 'POST', body: { kind: 'graphql', operations: ['query'] } }, false],
+    [{ method: 'POST', headers: [['Accept', '*/*'], grpc] }, true],
+    [{ method: 'PUT', headers: [grpc] }, false],
+    [{ method: 'PUT', headers: [['Content-Length', '5']] }, false],
+    [{}, false],
+  ] as [Partial<HttpRequest>, boolean][])
+    assert.equal(isDenied({ path: '/mcp', body }, request), expected, JSON.stringify(request));
+});
+
+test('at its own path, a denied operation matches another method only if that has a body', () => {
+  const site = { path: '/a', body: { kind: 'json' as const, operations: ['field state'] } };
+  const put = { method: 'PUT', path: '/a' };
+  assert.ok(isDenied(site, { ...put, headers: [['Content-Length', '5']] }));
+  assert.ok(!isDenied(site, put));
+  assert.ok(!isDenied(site, { method: 'POST', path: '/a', headers: [['Content-Length', '5']] }));
+});

@@ -86,3 +86,13 @@ test('of the clauses that fit, the last action on a header counts, and only if t
   );
   assert.deepEqual(headerChanges(layers, request('GET /', 'A: 0', 'B: 1')), [last, log]);
 });
+
+test('a rule with operations checks a body that is known, and a query of MCP does not keep it from that', () => {
+  const body = { kind: 'mcp' as const, operations: ['tool a'] };
+  const allowsTool = (name: string): boolean =>
+    decideHttp(layersOf([{ body }]), {
+      ...request('POST /mcp?session=1'),
+      body: { ...body, operations: [`tool ${name}`] },
+    }).isAllowed;
+  assert.deepEqual(['a', 'b'].map(allowsTool), [true, false]);
+});

@@ -3,7 +3,16 @@ import { test } from 'node:test';
 import * as fc from '../../base/core/random.test-support.ts';
 import { assertRefusals } from '../declared/refusal.test-support.ts';
 import { parseOperations, parseRequest } from '../declared/request-text.ts';
-import { allowsBody, mayHaveOperation, operation, type Operations, operationWords } from './operations.ts';
+import {
+  allowingWords,
+  allowsBody,
+  mayHaveOperation,
+  operation,
+  operationPattern,
+  type Operations,
+  operationWords,
+  withAllValues,
+} from './operations.ts';
 
 const of = (text: string): Operations => parseOperations(text.split(' '));
 
@@ -115,4 +124,34 @@ test('the words for any operations allow these, and no others', () => {
 
 test('a pattern for all values is written if its operation is not listed without a value', () => {
   assert.equal(operationWords(['field state=*']), 'field state=*');
+});
+
+test('only an operation that can have a value gets a pattern for its values', () => {
+  assert.deepEqual(withAllValues(['field title', 'field state']), [
+    'field title',
+    'field state',
+    'field state=*',
+  ]);
+  assert.deepEqual(
+    ['state=Open', 'title=a'].map((name) => operationPattern('field', name)),
+    ['field state=Open', 'field title%3Da'],
+  );
+});
+
+test('a body without operations needs an entry only with MCP', () => {
+  assert.deepEqual(
+    [of('tool a'), ...(['mcp', 'git'] as const).map((kind) => ({ kind, operations: [] }))].map(allowingWords),
+    ['tool a', 'call initialize', undefined],
+  );
+});
+
+test('only the name of a ref loses the prefix of branches', () => {
+  assert.equal(operationWords(['option refs/heads/a', 'push refs/heads/a']), 'option refs/heads/a push a');
+});
+
+test('each part of a pattern must occur in the name', () => {
+  assert.deepEqual(
+    ['tool axbxc', 'tool axxxxxxxc'].map((body) => allowsBody(of('tool a*b*c'), of(body))),
+    [true, false],
+  );
 });

@@ -10,6 +10,9 @@ import {
   passesOtherProtocols,
   treatName,
   passthroughFilter,
+  NO_SNI,
+  otherProtocolRule,
+  withoutUnsafeNoSni,
 } from './server-name.ts';
 
 const GET = { method: 'GET' };
@@ -187,4 +190,49 @@ test('a clause that learns differs from a plain one, and has the bodies read onl
   assert.notEqual(filterContent(tls([learning])), filterContent(tls([plain('*.io')])));
   const treatment = treatName(tls([learning, opening('a.org')]), 'a.org');
   assert.deepEqual(treatment, treatName(tls([opening('a.org')]), 'a.org'));
+});
+
+test('a handshake without a name passes only where no rule could be evaded by leaving the name out', () => {
+  const keeps = (filter: TlsFilter): boolean => JSON.stringify(withoutUnsafeNoSni(filter)).includes(NO_SNI);
+  const nameless = plain(NO_SNI);
+  assert.deepEqual(
+    [tls([nameless]), tls([nameless, opening('a.io')]), tls([{ ...nameless, isTlsOnly: true }])].map(keeps),
+    [true, false, false],
+  );
+  assert.deepEqual(withoutUnsafeNoSni(tls([nameless, opening('a.io')])), tls([opening('a.io')]));
+  assert.deepEqual(
+    ['', NO_SNI].map((name) => treatName(tls([nameless]), name).action),
+    ['pass', 'refuse'],
+  );
+});
+
+test('another protocol is refused by the first rule of its layer, or by a denial for its server', () => {
+  const denied = [...DENIED, { rule: 10, match: { text: '', name: 'a.io', anyHost: true as const } }];
+  assert.deepEqual(
+    [tls([opening('a.io')]), tls([]), { ...tls(), denied }, { ...tls(), denied: DENIED }].map(
+      otherProtocolRule,
+    ),
+    [2, 0, 10, undefined],
+  );
+});
+
+test('learning allows nothing on a name that gets a secret', () => {
+  const filter = { ...tls([{ ...plain('*'), isLearning: true }]), secrets: ['key'] };
+  assert.deepEqual(
+    ['a.io', 'b.io'].map((name) => treatName(filter, name, () => ['a.io']).action),
+    ['refuse', 'pass'],
+  );
+});
+
+test('the text of a filter is computed once', (context) => {
+  const filter = tls([plain('a.io')]);
+  const text = filterText(filter);
+  const stringify = context.mock.method(JSON, 'stringify').mock;
+  assert.deepEqual([filterText(filter), stringify.callCount()], [text, 0]);
+});
+
+test('a clause that learns has the bodies read for a name that another clause opens', () => {
+  const filter = tls([{ ...plain('*.io'), isLearning: true }, opening('a.io', { except: [] })]);
+  const treatment = treatName(filter, 'a.io');
+  assert.equal(treatment.action === 'open' && treatment.filter.isLearning, true);
 });

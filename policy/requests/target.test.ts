@@ -197,6 +197,49 @@ test('the segment .. is refused also if it is encoded twice', () => {
   check([['/public/.*', '/public/a%252Fb /public/%252ea', '/public/%252e%252E/a /public/..%252fa']]);
 });
 
+test('a repeat keeps its counts around the ?, which only its last required part may be', () => {
+  check([
+    ['/ab{1}', '/ab', '/a'],
+    ['/a[b?]+', '/a? /ab?b', '/a'],
+    [String.raw`/a(b|\?){0,3}`, '/abb? /a?bb', '/abb?bb'],
+    ['/a((.b){2})?', '/a /axbxb', '/axb?b'],
+    ['/(a.*){1,2}b', '/axb', '/a?b'],
+  ]);
+});
+
+test('in a path with an encoded slash, only a wildcard matches an escape, and only some match a backslash', () => {
+  check([
+    ['/a/.*', '/a/b%2Fc', '/%20/b%2Fc'],
+    ['/a%[2-5]0/.*', '/a%20/b', '/a%2020/b%2Fc'],
+    [String.raw`/a%2F[a-z\\]+`, '/a%2Fbc', String.raw`/a%2Fb\c`],
+  ]);
+});
+
+test('the segment . passes below a folder in any alternative, but not in a wildcard with a limit', () => {
+  check([
+    ['/a(/b|/c/.*)', '/a/c/./d', '/a/./b'],
+    ['/repo/.{1,9}', '/repo/a', '/repo/./a'],
+  ]);
+});
+
+test('an encoded semicolon is refused where the path would not match without its parameter', () => {
+  check([
+    ['/a/[^;]*', '/a/b', '/a/b%3Bc'],
+    ['/a[^/]+', '/ab', '/a%3Bb'],
+    ['/[^/]+x', '/ax', '/a%3Bx'],
+  ]);
+});
+
+test('groups, alternatives and their repeats hide no slash or letter from a wildcard beside them', () => {
+  check([
+    ['/a/.+|/b//', '/a/b', '/a//'],
+    ['/a/(/)?b', '/a/b', '/a//b'],
+    ['/x(a|/)+b', '/xa/b', '/xa//b'],
+    ['/a/[^/]+(/b|x)', '/a/cx', '/a/c;x'],
+    ['/(a/).+', '/a/b', '/a//'],
+  ]);
+});
+
 const LENGTHS = sized([1, 2, 3], [1, 2, 3, 4]);
 const PIECES =
   String.raw`a / . .* .+ [^/]* (/[^/]+)* (a|\?)? \? (a/?){1,2} [^a]{1,2} (.|aa)+ (.*a)? (.+a)?`.split(' ');

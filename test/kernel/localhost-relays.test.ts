@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { listeningSockets } from '../../base/kernel/index.ts';
 // past the index: no other part uses the relays
-import { LocalhostRelays } from '../../features/sandbox/localhost.ts';
+import { LocalhostRelays, type Route } from '../../features/sandbox/localhost.ts';
 import type { Container } from '../../network/endpoint/index.ts';
 import { dial, inside, Mirror } from '../lab/sockets.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
@@ -29,12 +29,15 @@ function container(ports?: string): Container {
 async function start(context: TestContext) {
   const sandbox = await Sandbox.open();
   const containers = new Map<string, Container | undefined>();
+  const rules: { route: Route | undefined; asked: number } = { route: 'direct', asked: 0 };
+  const events: string[] = [];
   const relays = new LocalhostRelays({
     endpoints: { sandboxes: () => containers },
     runtime: { namespaceOf: (name) => (name === 'box' ? sandbox.namespace : undefined) },
-    findRoute: () => 'direct',
+    findRoute: () => (rules.asked++, rules.route),
     loopbackProxy: undefined,
-    onRelayed: () => {},
+    onRelayed: (_id, _from, port) => void events.push(`relayed ${port}`),
+    onRefused: (_id, _from, port) => void events.push(`refused ${port}`),
   });
   context.after(async () => {
     relays.close();
@@ -44,7 +47,7 @@ async function start(context: TestContext) {
     inside(sandbox, () => listeningSockets('tcp'))
       .map(({ local }) => local.port)
       .toSorted((a, b) => a - b);
-  return { sandbox, containers, relays, listening };
+  return { sandbox, containers, relays, listening, rules, events };
 }
 
 test('only the ports of a valid label get listeners, until their container or the agent ends', async (context) => {
@@ -92,4 +95,38 @@ test('a connection reaches a server on ::1, outlasts updates and the end of its 
   relays.update();
   await Promise.all([second, ofSecond].map((socket) => once(socket.resume(), 'end')));
   ofSecond.destroy();
+});
+
+test('a connection is reset without a route or without the proxy that it needs, and only the first is a refusal', async (context) => {
+  const { sandbox, containers, relays, rules, events } = await start(context);
+  containers.set('box', container('80'));
+  for (let times = 0; times < 2; times++) relays.update();
+  assert.equal(rules.asked, 0, 'a port without connections needs no trace');
+  for (const route of [undefined, { slot: 1, address: '10.210.0.2' }]) {
+    rules.route = route;
+    await assert.rejects(text(dial(sandbox, '127.0.0.1', 80)), { code: 'ECONNRESET' });
+  }
+  assert.deepEqual(events, ['refused 80']);
+});
+
+test('a direct connection is reported, and ends when the rules deny it or its server resets it', async (context) => {
+  const { sandbox, containers, relays, rules, events } = await start(context);
+  const server = createServer().listen(81, '127.0.0.1');
+  context.after(() => void server.close());
+  await once(server, 'listening');
+  containers.set('box', container('81'));
+  relays.update();
+  for (const end of [
+    (accepted: Socket) => accepted.resetAndDestroy(),
+    () => ((rules.route = undefined), relays.update()),
+  ]) {
+    const client = dial(sandbox, '127.0.0.1', 81);
+    const [accepted] = (await once(server, 'connection')) as [Socket];
+    accepted.write('hello');
+    await once(client, 'data');
+    end(accepted);
+    await once(client, 'end');
+    accepted.destroy();
+  }
+  assert.deepEqual(events, ['relayed 81', 'relayed 81']);
 });

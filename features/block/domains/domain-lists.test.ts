@@ -91,3 +91,43 @@ test('an entry is listed so that adding the text gives the same one', async (con
   for (const text of texts) await add(lists, 'a', text);
   assert.deepEqual(entriesOf(lists, 'a'), texts);
 });
+
+test('a change counts the domains that it adds and removes', async (context) => {
+  const lists = await DomainLists.open(scratchFolder(context));
+  await add(lists, 'a', 'one.test');
+  assert.deepEqual(await add(lists, 'a', 'two.test'), { added: 1, removed: 0 });
+  assert.deepEqual(await clear(lists, 'a'), { added: 0, removed: 2 });
+});
+
+test('a deleted file is noticed after each write, but not once its list is gone', async (context) => {
+  const folder = scratchFolder(context);
+  const lists = await DomainLists.open(folder);
+  await add(lists, 'a', 'ads.test');
+  rmSync(join(folder, 'a.domains'));
+  assert.equal(await differences(lists), 1);
+  await clear(lists, 'a');
+  writeFileSync(join(folder, 'a.domains'), '');
+  assert.equal(await differences(lists), 0);
+});
+
+test('an entry blocks until its end, and a lasting one is listed without an end', async (context) => {
+  const clock = stopClock(context);
+  const lists = await DomainLists.open(scratchFolder(context));
+  await add(lists, 'a', 'ads.test', Date.now() / 1000 + 60);
+  await add(lists, 'a', 'lasting.test');
+  assert.deepEqual(
+    [lists.blocker('ads.test'), lists.blocker('lasting.test')],
+    [
+      { list: 'a', entry: 'ads.test', expiresAt: '2030-01-01T00:01:00.000Z' },
+      { list: 'a', entry: 'lasting.test' },
+    ],
+  );
+  clock.uptime += 60;
+  assert.equal(lists.blocker('ads.test'), undefined);
+});
+
+test('a blocked top-level domain does not block the container of that name', async (context) => {
+  const lists = await DomainLists.open(scratchFolder(context));
+  await add(lists, 'a', '||zip^');
+  assert.deepEqual([lists.blocker('a.zip')?.entry, lists.blocker('zip')], ['||zip^', undefined]);
+});

@@ -29,3 +29,33 @@ test('a file has domains also if its first line is a hosts line, or a rule that 
 test('a line of more than a megabyte is refused', () => {
   assert.throws(() => read('ads.test', 'a'.repeat((1 << 20) + 1)), { code: 'BLOCK_LIST_INVALID' });
 });
+
+test('the comments of AdGuard are not counted as skipped, and other rules are told apart', () => {
+  assert.deepEqual(read('! Title', '[Adblock Plus]', 'ads.test'), { names: ['ads.test'], skipped: [] });
+  for (const [line, reason] of [
+    ['/ad[0-9]/', 'regular expressions'],
+    ['^ad[0-9]', 'regular expressions'],
+    ['||news.test^$image', 'rules with modifiers'],
+    ['news.test/ads', 'patterns and URLs'],
+    ['word', 'not a domain'],
+  ] as const)
+    assert.deepEqual(read('ads.test', line).skipped, [reason], line);
+});
+
+test('a comment is left to the parser of addresses until the file is known to have domains', () => {
+  const reader = new DomainReader(() => undefined);
+  assert.deepEqual(
+    ['# first', 'ads.test', '# second'].map((line, at) => reader.take(line, at + 1)),
+    [false, true, true],
+  );
+  assert.equal(reader.skipped, 0);
+});
+
+test('a name has at most 253 characters, besides its final dot', () => {
+  const name = `${'a.'.repeat(124)}tests`;
+  assert.deepEqual(read('ads.test', `${name}.`, `a${name}`).names, ['ads.test', name]);
+});
+
+test('an international name is converted, but not one with an escape of a URL', () => {
+  assert.deepEqual(read('bücher.test', 'b%41ü.test').names, ['xn--bcher-kva.test']);
+});

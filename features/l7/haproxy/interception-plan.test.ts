@@ -190,3 +190,7 @@ test("an expected certificate does not replace the one of a name's site", () => 
   const { lists } = planner.plan([slotOf(siteOf(named('a', undefined, OTHER)))], PEM, new Map([['a', PEM]]));
   assert.deepEqual(lists, [new Map([['a', keyPairFile(OTHER, 'a')]])]);
 });
+
+test('an expected name that is no server name gets no list', () => {
+  assert.deepEqual(planner.plan([], PEM, new Map([['bad name', PEM]])).lists, []);
+});

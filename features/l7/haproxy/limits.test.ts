@@ -10,7 +10,7 @@ import {
 import type { SecretHeader, Slot, SlotSide } from '../engine.ts';
 import { httpBranch, serverNameBranch } from './branch.ts';
 import { changeLines, refusal, REFUSALS, SINGLE, token, TOKEN } from './changes.ts';
-import { denialPatterns } from './denials.ts';
+import { denialPatterns, searchPatterns } from './denials.ts';
 import { joinMaps, slotLines } from './maps.ts';
 
 const GET = { method: 'GET' };
@@ -247,4 +247,23 @@ test('a slot reports that its rules change too many headers', () => {
     mismatch: 'ADD',
   }));
   assert.match(resultsOf({ egress: http([[{ headerMatches }]]) }).at(-1) ?? '', /they can name 16 headers/);
+});
+
+test('bodies at other paths are searched only for denied operations that work at any path', () => {
+  const site = { text: 'a', name: 'a.example', path: '/a' };
+  const sites = (['mcp', 'git'] as const).map((kind) => ({ ...site, body: { kind, operations: [] } }));
+  assert.deepEqual(
+    [...sites, site].map((each) => searchPatterns(each).length),
+    [1, 0, 0],
+  );
+});
+
+test('only a side with rules on bodies has any read, and each for its own purpose', () => {
+  const purposesOf = (...rules: HttpRule[]): string[] =>
+    resultsOf({ ingress: http([rules]) }).filter((result) => /^(fields|body)$/.test(result));
+  const [json, mcp] = (['json', 'mcp'] as const).map((kind) => ({ body: { kind, operations: [] } }));
+  assert.deepEqual(
+    [purposesOf(json!), purposesOf(mcp!), purposesOf({ body: 'none' })],
+    [['fields'], ['body'], []],
+  );
 });

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { PEM } from './example.test-support.ts';
+import { InterceptionPlanner } from './interception-plan.ts';
 import { PlanCache } from './plan-cache.ts';
 
 test('a result stays while each plan uses it, and is forgotten after a plan without it', () => {
@@ -9,4 +11,14 @@ test('a result stays while each plan uses it, and is forgotten after a plan with
   assert.equal(inNextPlan(), first);
   cache.nextRound();
   assert.notEqual(inNextPlan(), first);
+});
+
+test('a key is checked once, and does not stay in memory after its site has gone', () => {
+  const planner = new InterceptionPlanner();
+  const sites = [{ names: [{ name: '*.example', certificate: PEM }], headers: [] }];
+  const fileOf = (): unknown => planner.plan([{ number: 513, kind: 'tls', sites }], '').certificates[0];
+  const first = fileOf();
+  assert.equal(fileOf(), first);
+  planner.plan([], '');
+  assert.notEqual(fileOf(), first);
 });

@@ -61,3 +61,10 @@ test('small writes share a system call until there are 64, and a socket that has
   await peer.write(Buffer.of(1));
   assert.deepEqual([await end.outcome, end.bytes.length, socket.errored], ['end', 64, null]);
 });
+
+test('a few unread chunks do not pause the socket', async (context) => {
+  const [end, socket] = await socketPair(context, SOCKET_OPTIONS);
+  end.socket.write('a');
+  await new Peer(socket).peek(1);
+  assert.equal(socket.isPaused(), false);
+});

@@ -292,3 +292,7 @@ test('a request for the metadata of all topics is forwarded as one for all', () 
   const request = requestFrame(3, 1, { topics: null });
   assert.deepEqual(planRequest(CONSUMER, request).forward, request);
 });
+
+test('the error code of ApiVersions directly follows the correlation ID, also in a version with tags', () => {
+  assert.equal(encodeResponse(inspect(requestFrame(18, 3, {}))!, {}, 35).readInt16BE(8), 35);
+});

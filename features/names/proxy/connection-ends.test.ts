@@ -165,3 +165,15 @@ test('a sender is paused while the buffer of the receiver is full, and not for a
   send(to.destroy(), Buffer.alloc(1), from);
   assert.equal(from.isPaused(), false);
 });
+
+test('bytes of another protocol pass if they complete no message, or if no domains are blocked', async (context) => {
+  const refuseBlocked = (): Buffer => Buffer.from('no');
+  for (const [isFiltered, text] of [
+    [true, 'GET / HTTP/1.1\r\n\r\n'],
+    [false, '\0\x10a VPN says hello'],
+  ] as const) {
+    const { client, server } = await serve(context, undefined, { isFiltered, refuseBlocked });
+    client.write(text);
+    assert.deepEqual(await once(server, 'data'), [Buffer.from(text)]);
+  }
+});

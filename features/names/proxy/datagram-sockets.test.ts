@@ -143,3 +143,15 @@ test('the query of a container without DNS rules is relayed, and its answer pass
   ask('a.test', HOST);
   assert.deepEqual(sockets[0]?.[1].sent, ['10.210.0.2:4000 a.test NXDOMAIN']);
 });
+
+test('a query for a blocked name is refused, whatever the rules allow, and closing the proxy closes its relay', (context) => {
+  const close = context.mock.fn();
+  const blockedNames = { refuse: (query: Buffer) => responseTo(query, [], 3), filter: () => Buffer.alloc(0) };
+  const { proxy, ask, sockets } = open(context, { blockedNames, relay: sketchOf<Relay>({ close }) });
+  ask('a.example', HOST);
+  proxy.close();
+  assert.deepEqual(
+    [sockets[0]?.[1].sent, close.mock.callCount()],
+    [['10.210.0.2:4000 a.example NXDOMAIN'], 1],
+  );
+});

@@ -60,3 +60,17 @@ test('a response that is too large for a datagram is truncated, and a failure of
 test('the query of a container that has ended is dropped', () => {
   new Relay(() => undefined).send(queryFor('a.example'), ENDS, () => assert.fail('nobody can answer'));
 });
+
+test("an answer does not take the container's other queries out of the count", () => {
+  const [sockets, release] = [[] as EventEmitter[], mock.fn()];
+  const relay = new Relay(() => {
+    const socket = Object.assign(new EventEmitter(), { connect: () => {}, send: () => {}, close: () => {} });
+    sockets.push(socket);
+    return { socket, release };
+  });
+  const query = queryFor('a.example');
+  for (let count = 0; count < 2; count++) relay.send(query, ENDS, () => {});
+  sockets[0]!.emit('message', responseTo(query));
+  relay.close();
+  assert.equal(release.mock.callCount(), 2);
+});

@@ -47,3 +47,13 @@ test('valid aliases outlast the removal of expired ones', () => {
   aliases.add('other', 'www.example', []);
   assert.deepEqual(aliases.of('bot', 'long.test'), ['www.example']);
 });
+
+test('expired aliases make room before a valid one does', () => {
+  let now = 0;
+  const aliases = new Aliases(() => now);
+  const brief = Array.from({ length: 8191 }, (_, at) => ({ name: `n${at}.test`, ttl: 60 }));
+  aliases.add('bot', 'www.example', [{ name: 'long.test', ttl: 600 }, ...brief]);
+  now = 120_000;
+  aliases.add('bot', 'www.example', [{ name: 'new.test', ttl: 60 }]);
+  assert.deepEqual(aliases.of('bot', 'long.test'), ['www.example']);
+});

@@ -183,3 +183,19 @@ test('a query that a server would accept is blamed on the client, if its network
     ['egress', 'egress'],
   );
 });
+
+test("a name that the client's label denies is blamed on the client, although the server would refuse it too", () => {
+  const { at, denied } = rig({ rule: LEARN, ingress: 'none', labels: ['weir:egress-deny=bad.example'] });
+  for (const name of ['bad.example', 'api.example'])
+    at(LOCAL).onDenied?.(name, { port: 40_000, protocol: UDP });
+  assert.deepEqual(
+    denied.map(({ direction }) => direction),
+    ['egress', 'ingress'],
+  );
+});
+
+test('a client may ask a server on a bridge that Docker has configured for it', () => {
+  const { rules, endpoints } = rig({ rule: LEARN });
+  Object.assign(endpoints[1]!, { isBridged: true });
+  assert.equal(rules.of(CLIENT, LOCAL, UDP)!.isAllowed('api.example'), true);
+});

@@ -374,3 +374,10 @@ test('of more than 10,000 connections, that with the oldest request counts as un
   await host.allows.remove('box', []);
   assert.deepEqual(host.open, [1]);
 });
+
+test('the presets are read again if any entry has one', async (context) => {
+  const host = new Host(context);
+  const refreshed = context.mock.method(host.rules.presets, 'refresh').mock;
+  await host.allows.add('box', { rules: [A, '@npm'] });
+  assert.notEqual(refreshed.callCount(), 0);
+});

@@ -36,6 +36,8 @@ export class Project {
   readonly agent = { isRunning: false, hasImage: true };
   /** What the user types; without it, there is no terminal. */
   typed: string | undefined;
+  /** The exit code of the last start. */
+  exitCode: number | undefined;
   #printed = '';
   readonly io = sketchOf<Io>({
     out: (text) => void (this.#printed += text),
@@ -44,6 +46,8 @@ export class Project {
     interrupted: new AbortController().signal,
     openStdin: () => Object.assign(Readable.from([this.typed ?? '']), { isTTY: this.typed !== undefined }),
   });
+  readonly #client = { call: async (name: string, { body }: { body: Plan }) => this.#answer(name, body) };
+  readonly context = { io: this.io, client: () => this.#client as unknown as Client } as unknown as Context;
 
   constructor(context: TestContext) {
     const before = { ...process.env };
@@ -89,11 +93,9 @@ export class Project {
 
   /** Prepares the sandbox as `weir sandbox shell --yes --print` does, and returns what that prints. */
   async start(change: { [Key in keyof StartRequest]?: StartRequest[Key] | undefined } = {}): Promise<string> {
-    const client = { call: async (name: string, { body }: { body: Plan }) => this.#answer(name, body) };
-    const context = { io: this.io, client: () => client as unknown as Client } as unknown as Context;
     const request = { agent: 'shell', words: [], folder: this.folder, yes: true, print: true, ...change };
     this.printed();
-    await startSandbox(context, sketchOf<Command>({}), request as StartRequest);
+    this.exitCode = await startSandbox(this.context, sketchOf<Command>({}), request as StartRequest);
     return this.printed();
   }
 
@@ -103,6 +105,7 @@ export class Project {
       if (name in this.secrets) return this.secrets[name];
       throw new CommandError(`no secret ${name}`, { code: 'SECRET_NOT_FOUND' });
     });
-    return { secretNames, hasImage: this.agent.hasImage };
+    const container = { warnings: [], labels: {}, mounts: [], variables: {}, network: { id: 'network' } };
+    return { ...container, secretNames, hasImage: this.agent.hasImage };
   }
 }

@@ -1,0 +1,86 @@
+/** Answers and collections are frequent, so they leave out the costly steps that they do not need. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { silentLog } from '../../../base/core/index.ts';
+import { ERRNO, MapFullError } from '../../../base/kernel/index.ts';
+import { LearnedNames } from './learned-names.ts';
+import { NameRoom } from './name-room.ts';
+
+const ADDRESS = '198.51.100.1';
+const addresses = (length: number): string[] =>
+  Array.from({ length }, (_, at) => `198.18.${at >> 8}.${at & 0xff}`);
+
+/** `steps` returns the calls to the datapath since its last call. */
+function rig(context: TestContext) {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-names-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const [path, calls, state] = [join(folder, 'names'), [] as string[], { now: 0, isFull: false }];
+  const addNames = (): void => {
+    calls.push('add');
+    if (state.isFull) throw new MapFullError('ipcache', 100, ERRNO.ENOSPC);
+  };
+  const names = new LearnedNames({
+    ...{ path, log: silentLog, now: () => state.now, isInRules: () => true },
+    enforcement: { addNames, removeNames: () => void calls.push('remove') },
+    connected: async () => (calls.push('connections'), new Set<string>()),
+    running: () => new Set(['bot']),
+  });
+  return { names, state, steps: () => calls.splice(0), inode: () => statSync(path).ino };
+}
+
+test('a repeated answer, and a collection that finds nothing, touch neither the datapath nor the file', async (context) => {
+  const { names, steps, inode } = rig(context);
+  names.add('api.example', [ADDRESS], 60, 'bot');
+  const before = inode();
+  names.add('api.example', [ADDRESS], 60, 'bot');
+  await names.collect();
+  assert.deepEqual([steps(), inode()], [['add'], before]);
+});
+
+test('the datapath is not updated for an expired address that another container still has', async (context) => {
+  const { names, state, steps } = rig(context);
+  for (const container of ['job', 'bot']) names.add('api.example', [ADDRESS], 60, container);
+  steps();
+  state.now = 3_600_000;
+  await names.collect();
+  assert.deepEqual([steps(), names.all().length], [['connections'], 1]);
+});
+
+test('a full map in which nothing can be evicted is not tried again', (context) => {
+  const { names, state, steps } = rig(context);
+  state.isFull = true;
+  assert.deepEqual([names.add('api.example', [ADDRESS], 60, 'bot'), steps()], [[ADDRESS], ['add']]);
+});
+
+test('a crowded host reads its connections at each collection, and for answers every five seconds', async (context) => {
+  const { names, state, steps } = rig(context);
+  names.add('bucket.example', addresses(8192), 60, 'bot');
+  assert.deepEqual(steps(), ['add', 'connections']);
+  const stepsAt = (now: number): string[] => {
+    state.now = now;
+    names.add('api.example', [ADDRESS], 60, 'bot');
+    return steps();
+  };
+  assert.deepEqual([stepsAt(5_000), stepsAt(5_001)], [[], ['connections']]);
+  await names.collect();
+  assert.deepEqual(steps(), ['connections']);
+});
+
+test('a search that finds a whole batch to evict may be repeated at once', () => {
+  const room = new NameRoom({
+    connected: async () => new Set(),
+    isInRules: () => true,
+    now: () => 1,
+    graceMs: 0,
+  });
+  const entries = addresses(600).map((address) => ({
+    name: 'a.example',
+    address,
+    container: 'bot',
+    expires: 0,
+  }));
+  assert.deepEqual([room.choose(entries, 1).length, room.choose(entries, 550).length], [512, 550]);
+});
