@@ -245,6 +245,7 @@ test('the programs are verified before the first container needs them', (context
 
 test("the host asks for a container's MAC address after its admission, but only behind a gate", async (context) => {
   for (const phase of [BridgePhase.PHASE_ENFORCING, BridgePhase.PHASE_PASSING]) {
+    context.mock.reset();
     const { world, update } = setUp(context);
     const neighbours = context.mock.method(world.netlink, 'neighbours');
     world.phase = phase;

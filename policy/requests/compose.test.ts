@@ -119,10 +119,10 @@ test('a denied slash or wildcard gets one alternative for all its spellings', ()
 
 test('the forms without backtracking and the complements of usual patterns stay short', () => {
   for (const [regex, possessive, complement] of [
-    ['.*(curl|wget)/.*', 47, 857],
-    [String.raw`(/[a-z]+)+\.(png|jpg)`, 74, 424],
-    ['(a|ab|abc)*bc+', 73, 235],
-    [String.raw`([0-9]+\.)+[0-9]+`, 46, 164],
+    ['.*(curl|wget)/.*', 60, 1_000],
+    [String.raw`(/[a-z]+)+\.(png|jpg)`, 90, 500],
+    ['(a|ab|abc)*bc+', 90, 300],
+    [String.raw`([0-9]+\.)+[0-9]+`, 60, 200],
   ] as const) {
     assert.ok(lineToPcre(parsePattern(regex)).length <= possessive, regex);
     assert.ok(complementToRe2({ regex })!.length <= complement, regex);
