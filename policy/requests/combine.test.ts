@@ -130,7 +130,7 @@ test("a network's rules allow nothing if their proxy cannot enforce the client's
   assert.ok(!isClosed('tls', 443, 1, AT_SERVER));
 });
 
-test("the client's own rules for Kafka get no denials", () => {
+test("the client's own rules for Kafka get no denials at another server", () => {
   const kafka = unite([KAFKA]);
   assert.equal(withDenials(kafka, denials(ELSEWHERE), 9092), kafka);
 });

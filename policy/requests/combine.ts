@@ -8,7 +8,7 @@
  * requests. A third grant for the whole port allows every request, so no filter is needed.
  */
 import type { DeniedName, HttpRule } from '../rule.ts';
-import type { Denials } from './denials.ts';
+import { type Denials, hasRequest } from './denials.ts';
 import type { Clause, HttpFilter, NameClause, RequestFilter, TlsFilter } from './filter.ts';
 import { isHttp, type PortPart } from './port-rule.ts';
 import { hasEffect, hasMismatch, passesOtherProtocols } from './server-name.ts';
@@ -143,12 +143,16 @@ export function withDenials(
 }
 
 /**
- * Whether sources that only restrict have replaced the proxy that enforces a denial. The one for Kafka cannot check
- * names, and the one for HTTP would accept what the one for TLS refuses at the name's server.
+ * Whether a filter's proxy would pass what a denial refuses. The one for Kafka cannot check names, so it must not serve a
+ * denied port of the name's server. Nor may sources that only restrict replace the proxy that enforces a denial: the one
+ * for HTTP, too, would accept what the one for TLS refuses at that server.
  */
 function liftsDenials({ kind, limits, layers }: RequestFilter, denied: Denials, port: number): boolean {
-  const isTlsOnly = TLS_PORTS.includes(port) && denied.some(({ match }) => match.anyHost);
-  return limits === layers.length && (kind === 'kafka' || (kind === 'http' && isTlsOnly));
+  const atServer = denied.filter(({ match }) => match.anyHost);
+  const isTlsOnly = TLS_PORTS.includes(port) && atServer.length > 0;
+  const isReplaced = limits === layers.length;
+  if (kind === 'kafka') return isReplaced || isTlsOnly || atServer.some(({ match }) => !hasRequest(match));
+  return kind === 'http' && isReplaced && isTlsOnly;
 }
 
 /** Keeps `anyHost` only for operations and to refuse other protocols, because it gives an address a filter of its own. */

@@ -75,3 +75,15 @@ test('an exempt name passes with its own server name and keeps its other ports',
 test('an exempt name gets no HTTPS if the server names of its rule omit it', () => {
   assert.equal(inspected(on([443], 'serverNames: [x.a.io]'), 'b.io').treatment('b.io:443'), 'closed');
 });
+
+test('without default deny, inspection lifts no rule on server names', () => {
+  const ports = '[{ports: [{port: 1, endPort: 65535}], serverNames: [x.a.io]}]';
+  const rule = `egress: [{toFQDNs: [{matchPattern: "*.a.io"}, {matchName: b.io}], toPorts: ${ports}}]`;
+  const treated = (...others: string[]): string[] => {
+    const imported = [`${rule}, enableDefaultDeny: {egress: false}`, ...others];
+    const container = new Container(['weir:inspect=all except b.io'], { imported });
+    return ['x.a.io:443', 'b.io:443', 'z.a.io:22', 'x.a.io:22'].map((each) => container.treatment(each));
+  };
+  assert.deepEqual(treated(), ['open', 'refuse', 'refuse', 'pass']);
+  assert.deepEqual(treated('egress: [{toCIDR: [192.0.2.1]}]'), ['open', 'closed', 'closed', 'closed']);
+});

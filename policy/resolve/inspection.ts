@@ -10,7 +10,9 @@
 import { HTTP, HTTPS, sharesTcpPort, withoutPort } from '../parse/ports.ts';
 import { isHttp } from '../requests/port-rule.ts';
 import type { EgressItem, NameSelector, PortRule, PortSpec, Rewrite, Rule } from '../rule.ts';
+import { enforces } from './compile.ts';
 import { commonSelectors, hostPattern, includesSelector, PUBLIC_NAMES, selectorName } from './dns-name.ts';
+import type { PolicyMode } from './isolation.ts';
 import { portSetsOfRule } from './item-ports.ts';
 
 const HTTPS_PORTS: readonly PortSpec[] = [HTTPS, { port: '8443', protocol: 'TCP' }];
@@ -27,19 +29,32 @@ const NEARLY_ALL = 65_000;
 const results = new WeakMap<Rule, WeakMap<Rule, Rule>>();
 
 /** Rewrites the items with DNS names, if the endpoint has the label. */
-export function inspectionStep(rules: readonly Rule[]): Rewrite | undefined {
+export function inspectionStep(rules: readonly Rule[], mode: PolicyMode): Rewrite | undefined {
   const inspection = rules.find(({ inspect }) => inspect !== undefined);
   if (inspection === undefined) return undefined;
   const { except = [] } = inspection.inspect ?? {};
   const known = results.get(inspection) ?? new WeakMap<Rule, Rule>();
   results.set(inspection, known);
+  const hasDefaultDeny =
+    mode === 'always' || rules.some((rule) => rule.layer === undefined && enforces(rule, 'egress'));
   return (rule) => {
     const { egress = [] } = rule;
     if (egress.every(({ toFQDNs }) => toFQDNs === undefined)) return rule;
     if (!known.has(rule))
       known.set(rule, { ...rule, egress: egress.flatMap((item) => inspectedItems(item, except)) });
-    return known.get(rule);
+    const inspected = known.get(rule)!;
+    const kept = hasDefaultDeny || rule.layer !== undefined ? [] : egress.flatMap(serverNameItems);
+    return kept.length === 0 ? inspected : { ...rule, egress: [...inspected.egress!, ...kept] };
   };
+}
+
+/**
+ * Returns the part of an item for DNS names that restricts the SNI. It must stay if there is no default deny, because a
+ * port that inspection removes from it would then be open to all traffic.
+ */
+function serverNameItems(item: EgressItem): EgressItem[] {
+  const toPorts = (item.toPorts ?? []).filter((rule) => rule.serverNames?.length && !isHttp(rule));
+  return item.toFQDNs !== undefined && toPorts.length > 0 ? [{ ...item, toPorts }] : [];
 }
 
 /**

@@ -85,6 +85,16 @@ function addingLabel(setup: Setup, added: string): Change {
 
 type Exception = (before: Passage, after: Passage) => boolean;
 
+/**
+ * A port carries one protocol. If a rule allows the whole port, a denial chooses HTTP or TLS for it. Once that rule has
+ * ended, a rule for another protocol takes effect. The denial still holds: in its filter, or as a test below shows for
+ * Kafka.
+ */
+const choosesOther: Exception = (before, after) =>
+  before.isChosenByDenial === true &&
+  after.isChosenByDenial === false &&
+  (after.kind === 'kafka' || after.hasDenials === true);
+
 /** Returns what passes in the second reach, but not in the first. */
 function gains(first: Map<string, Passage>, second: Map<string, Passage>, isExcepted?: Exception): string[] {
   return [...second].flatMap(([connection, after]) => {
@@ -137,20 +147,24 @@ test('no list of an image or a guest widens anything', () => {
 
 test('no option of inspection widens anything', () => {
   // A port carries one protocol. If rules allow both TLS and plain requests on 443 or 8443, inspection chooses TLS.
-  const choosesTls: Exception = ({ kind = 'tls' }, after) => kind !== 'tls' && after.kind === 'tls';
+  const choosesProtocol: Exception = (before, after) =>
+    ((before.kind ?? 'tls') !== 'tls' && after.kind === 'tls') || choosesOther(before, after);
   // A rule with its own certificate allows a name at any address, once an exemption has ended the name's other rules.
+  // So does a rule for its SNI, once an exemption has ended the interception that changed headers and checked addresses.
   const change = (setup: Setup, added: string): Change => {
     const isLeftOut = (rule: object): boolean =>
-      added.includes('except') && JSON.stringify(rule).includes('terminatingTLS');
+      added.includes('except') && /terminatingTLS|mismatch/.test(JSON.stringify(rule));
     return addingLabel({ ...setup, imported: setup.imported.filter((rule) => !isLeftOut(rule)) }, added);
   };
-  assertNeverWider(inspection, change, choosesTls);
+  assertNeverWider(inspection, change, choosesProtocol);
 });
 
 test('weir.only-labels, which an image can have, widens nothing', () => {
   // These imports have no rules on requests. Such an allow also chooses the protocol of its port, which ends with it.
-  assertNeverWider(random.rulesWithAuthentication, (setup, imported) =>
-    addingLabel({ ...setup, imported }, ONLY_LABELS),
+  assertNeverWider(
+    random.rulesWithAuthentication,
+    (setup, imported) => addingLabel({ ...setup, imported }, ONLY_LABELS),
+    choosesOther,
   );
 });
 
@@ -162,6 +176,17 @@ test('no list of a network widens anything, unless it names a metadata service',
       { ...setup, network },
     ],
   );
+});
+
+test('no rule lets Kafka reach a denied port of a name', () => {
+  const allowing = fc.constantFrom('a.io', '**.io', '*', 'world', '203.0.113.0/24');
+  const property = fc.property(setups, allowing, fc.constantFrom(22, 80, 443, 8443), (setup, peer, port) => {
+    const [, allowed] = addingLabel(setup, `container:weir.egress=${peer}:${port} produce`);
+    const [, denied] = addingLabel({ ...allowed, mode: 'on' }, `weir:egress-deny=a.io:${port}`);
+    const { traffic } = reach(denied).get(`egress 203.0.113.1 ${port}/6`)!;
+    assert.ok(!traffic.includes('Kafka'), traffic.join());
+  });
+  fc.assert(property, { numRuns: sized(25, 500) });
 });
 
 // Random setups seldom have the following cases.
@@ -196,6 +221,24 @@ test("an image's rule for Kafka does not lift the denial of a name", () => {
     trafficOf('203.0.113.1 80/6', ['weir:image-egress=world:80 produce', 'weir:egress-deny=a.io']),
     [],
   );
+});
+
+test("a container's own rule for Kafka does not lift the denial of a name's port", () => {
+  for (const port of [80, 8443]) {
+    const labels = [`container:weir.egress=**.io:${port} produce`, `weir:egress-deny=a.io:${port}`];
+    assert.deepEqual(trafficOf(`203.0.113.1 ${port}/6`, labels), []);
+    assert.deepEqual(trafficOf(`203.0.113.2 ${port}/6`, labels), ['Kafka']);
+  }
+});
+
+test('inspection lets a rule for Kafka take effect, unless a denial leaves only TLS on its port', () => {
+  const inspected = (port: number): string[] | undefined =>
+    trafficOf(`203.0.113.1 ${port}/6`, [
+      `container:weir.egress=a.io, a.io:${port} produce`,
+      `weir:egress-deny=a.io:${port} GET`,
+      'weir:inspect=all',
+    ]);
+  assert.deepEqual([inspected(22), inspected(8443)], [['Kafka'], []]);
 });
 
 test("an image's list does not add to the container's where labels only restrict", () => {

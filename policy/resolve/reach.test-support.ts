@@ -152,6 +152,9 @@ function resolved(policy: CompiledPolicy, self: Peer, query: Query, context: Pol
 export interface Passage {
   traffic: string[];
   kind?: RequestFilter['kind'] | undefined;
+  hasDenials?: boolean;
+  /** Whether a denial has chosen the protocol, and so has closed the port if a list that only restricts names another. */
+  isChosenByDenial?: boolean;
 }
 
 /** Returns what passes, by connections such as `egress 203.0.113.1 443/6`. */
@@ -184,8 +187,11 @@ export function reach({
     if (redirected) return { traffic: resolved(policy, self, query, context) };
     const filter = decideFilter(requests, query);
     const traffic = through(filter, target);
-    if (query.port !== 53) return { traffic, kind: filter?.kind };
-    return { traffic: traffic.includes('any protocol') ? NAMES : [] };
+    if (query.port === 53) return { traffic: traffic.includes('any protocol') ? NAMES : [] };
+    if (filter === undefined) return { traffic };
+    const { kind, layers, limits, denied } = filter;
+    const isChosenByDenial = denied ? layers.length === 0 : limits === 1 && layers.flat().length === 0;
+    return { traffic, kind, hasDenials: denied !== undefined, isChosenByDenial };
   };
   const passages = new Map<string, Passage>();
   for (const target of targets)

@@ -31,6 +31,7 @@ import {
   withDenials,
   withSecrets,
 } from '../requests/combine.ts';
+import { hasRequest } from '../requests/denials.ts';
 import type { RequestFilter } from '../requests/filter.ts';
 import { isHttp } from '../requests/port-rule.ts';
 import { withoutUnsafeNoSni } from '../requests/server-name.ts';
@@ -229,8 +230,8 @@ class Allows {
 
   /**
    * Adds a denial for all peers, because any may serve the denied name, as a reverse proxy with a network alias does. Where
-   * the name's server is expected, it is added again with `anyHost`: at a container with the name, and except on port 80,
-   * which many sites share, at the name's addresses and at the hosts.
+   * the name's server is expected, it is added again with `anyHost`: at a container with the name, at the name's addresses
+   * and at the hosts. The last two leave out denied requests on port 80, which many sites share.
    */
   #addDenial(rule: CompiledRule, subject: Subject): void {
     const { site, isWhole } = rule.rule.denies!;
@@ -242,7 +243,7 @@ class Allows {
     const atContainer: Omit<Allow, 'order'> = { ...allow, denied: { ...site, anyHost: true } };
     const atAddress = {
       ...atContainer,
-      ports: allow.ports.filter(({ port, portBits }) => portBits < 16 || port !== 80),
+      ports: allow.ports.filter(({ port, portBits }) => portBits < 16 || port !== 80 || !hasRequest(site)),
     };
     this.#add(atAddress, hosts);
     for (const item of rule.items.egress)
