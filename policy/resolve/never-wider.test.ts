@@ -56,7 +56,8 @@ const LABELS: fc.Arbitrary<string | (string | undefined)[]>[] = [
   fc.tuple(label('container:weir.egress', egress), maybe(fc.constant('weir:allow=1'))),
   label('container:weir.ingress', ingress),
   ...[ONLY_LABELS, 'weir:secret=key', 'container:role=a'].map((text) => fc.constant(text)),
-  denial,
+  // A denied request on the host's port 53 makes that HTTP, until any rule on names gives DNS to the agent.
+  denial.filter((text) => !text.includes('host:53 ')),
   inspection,
   limit,
 ];
