@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { eventually } from '../../base/core/wait.test-support.ts';
+import { eventually, until } from '../../base/core/wait.test-support.ts';
 import { Netlink, readSysctl, TABLE, writeSysctl } from '../../base/kernel/index.ts';
 import type { Change } from '../../base/kernel/index.ts';
 import { scratchVeth, uniqueName } from './scratch.ts';
@@ -134,7 +134,9 @@ test('lists the same addresses as Node', async () => {
   // the kernel adds a link-local address some time after the link is up
   const isStable = (address: string): boolean => !address.startsWith('fe80:');
   const own = netlink.addresses().filter((item) => item.ifindex === index && isStable(item.address));
-  const seen = (networkInterfaces()[veth.name] ?? []).filter((item) => isStable(item.address));
+  // Node lists only running links, and the kernel sets that flag some time after the carrier.
+  await until('the link is running', () => veth.name in networkInterfaces());
+  const seen = networkInterfaces()[veth.name]!.filter((item) => isStable(item.address));
   assert.deepEqual(
     own.map(({ address, length }) => `${address}/${length}`),
     seen.map(({ cidr }) => cidr),
