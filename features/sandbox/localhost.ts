@@ -42,6 +42,11 @@ const LOOPBACK = [
   { address: '127.0.0.1', family: 4 },
   { address: '::1', family: 6 },
 ];
+/**
+ * The time for 127.0.0.1 before ::1 is tried. It is longer than Linux tries to connect, so that only an error ends the
+ * attempt. With Node's default, a busy agent would give up a connection that the server has already accepted.
+ */
+const ATTEMPT_MS = 180_000;
 
 /** Parses the value of the label into ports. Throws UserError POLICY_LABEL_INVALID. */
 export function parseLocalhostPorts(text: string): number[] {
@@ -238,6 +243,7 @@ function validPorts(text: string): number[] {
 function connectToHost(port: number): Socket {
   return connect({
     ...{ host: 'localhost', port, allowHalfOpen: true, noDelay: true, autoSelectFamily: true },
+    autoSelectFamilyAttemptTimeout: ATTEMPT_MS,
     lookup: (_name, _options, done) => done(null, LOOPBACK),
   });
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { createServer, type Socket } from 'node:net';
+import { createServer, getDefaultAutoSelectFamilyAttemptTimeout, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { listeningSockets } from '../../base/kernel/index.ts';
@@ -26,7 +26,7 @@ function container(ports?: string): Container {
 }
 
 /** Only the container `box` has a namespace. */
-async function start(context: TestContext) {
+async function start(context: TestContext, onRelayed = () => {}) {
   const sandbox = await Sandbox.open();
   const containers = new Map<string, Container | undefined>();
   const rules: { route: Route | undefined; asked: number } = { route: 'direct', asked: 0 };
@@ -36,7 +36,7 @@ async function start(context: TestContext) {
     runtime: { namespaceOf: (name) => (name === 'box' ? sandbox.namespace : undefined) },
     findRoute: () => (rules.asked++, rules.route),
     loopbackProxy: undefined,
-    onRelayed: (_id, _from, port) => void events.push(`relayed ${port}`),
+    onRelayed: (_id, _from, port) => (events.push(`relayed ${port}`), onRelayed()),
     onRefused: (_id, _from, port) => void events.push(`refused ${port}`),
   });
   context.after(async () => {
@@ -95,6 +95,23 @@ test('a connection reaches a server on ::1, outlasts updates and the end of its 
   relays.update();
   await Promise.all([second, ofSecond].map((socket) => once(socket.resume(), 'end')));
   ofSecond.destroy();
+});
+
+test('a connection reaches a server on 127.0.0.1 although the agent stalls while it connects', async (context) => {
+  const stall = () =>
+    Atomics.wait(
+      new Int32Array(new SharedArrayBuffer(4)),
+      0,
+      0,
+      getDefaultAutoSelectFamilyAttemptTimeout() + 100,
+    );
+  const { sandbox, containers, relays } = await start(context, () => void setImmediate(stall));
+  const server = createServer((socket) => socket.on('error', () => {}).end('hello')).listen(82, '127.0.0.1');
+  context.after(() => void server.close());
+  await once(server, 'listening');
+  containers.set('box', container('82'));
+  relays.update();
+  assert.equal(await text(dial(sandbox, '127.0.0.1', 82)), 'hello');
 });
 
 test('a connection is reset without a route or without the proxy that it needs, and only the first is a refusal', async (context) => {
