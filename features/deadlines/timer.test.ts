@@ -1,7 +1,16 @@
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -9,6 +18,7 @@ import { until } from '../../base/core/wait.test-support.ts';
 import { DeadlineTimer } from './timer.ts';
 
 const FAR = 4_000_000_000_000;
+const PLUGIN_BUILD = readFileSync(new URL('../../../scripts/plugin-build', import.meta.url), 'utf8');
 
 /** Returns a timer whose command renames its file to `done`, which also ends it. */
 function timerIn(context: TestContext, outlivesAgent = true) {
@@ -21,6 +31,15 @@ function timerIn(context: TestContext, outlivesAgent = true) {
   });
   const read = (): number[] => readFileSync(file, 'utf8').split(' ').map(Number);
   return { timer, file, done, read };
+}
+
+/** Returns an empty text if there is no such process. */
+function statusOf(id: unknown): string {
+  try {
+    return readFileSync(`/proc/${String(id)}/status`, 'utf8');
+  } catch {
+    return '';
+  }
 }
 
 function ended(id: number): Promise<void> {
@@ -64,6 +83,24 @@ test("only a plugin's timer writes to the agent's standard error", (context) => 
     return readlinkSync(`/proc/${read()[0]}/fd/2`);
   };
   assert.deepEqual([outputOf(true), outputOf(false)], ['/dev/null', readlinkSync('/proc/self/fd/2')]);
+});
+
+test("a plugin's timer looks for its commands where the plugin has them", (context) => {
+  const { timer, read } = timerIn(context, false);
+  timer.set('rules', FAR);
+  assert.match(readFileSync(`/proc/${read()[0]}/environ`, 'utf8'), /(^|\0)PATH=\/opt\/weir\/timer:/);
+  assert.match(PLUGIN_BUILD, /weir=\$target\/rootfs\/opt\/weir$/m);
+});
+
+test('a timer starts no process until the agent has moved it out of its unit', async (context) => {
+  const { timer, read } = timerIn(context);
+  const write = context.mock.method(Socket.prototype, 'write', () => true);
+  timer.set('rules', FAR);
+  write.mock.restore();
+  const [id] = read();
+  await until('the timer waits', () => statusOf(id).includes('\nState:\tS'));
+  const children = readdirSync('/proc').filter((each) => statusOf(each).includes(`\nPPid:\t${id}\n`));
+  assert.deepEqual(children, []);
 });
 
 test('the timer runs its command when the agent has ended and the deadline has passed', async (context) => {
@@ -111,4 +148,30 @@ test('an agent without a heartbeat is killed at the deadline, and the command ru
 test('a slow agent lives on after the deadline, and a frozen one before it', async (context) => {
   const slow = agentEnd(context, 1_000, [124, 124, 0, 124, 124]);
   assert.deepEqual(await Promise.all([slow, agentEnd(context, FAR, [124, 124, 124, 124])]), [0, 0]);
+});
+
+test('the plugin has all commands that its timer needs to kill a frozen agent', (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'weir-timer-'));
+  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const standIns: Record<string, string> = {
+    timeout: 'until [ -e deadline ]; do sleep 0.01; done; shift; "$@" </dev/null; exit 143',
+    logger: 'echo logged >&2',
+  };
+  const commands = /^for command in (.*); do ln -s .*busybox "\$weir\/timer\//m.exec(PLUGIN_BUILD)![1]!;
+  for (const name of commands.split(' ')) {
+    const script = standIns[name] ?? `exec /bin/${name} "$@"`;
+    writeFileSync(join(folder, name), `#!/bin/sh\n${script}`, { mode: 0o755 });
+  }
+  const code = `
+    import { DeadlineTimer } from ${JSON.stringify(import.meta.resolve('./timer.js'))};
+    new DeadlineTimer('deadline', ['/bin/rm', 'deadline'], false).set('rules', 1_000);
+    setTimeout(() => {}, 60_000);`;
+  const { signal, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', code], {
+    cwd: folder,
+    env: { PATH: folder },
+    encoding: 'utf8',
+  });
+  assert.equal(signal, 'SIGKILL');
+  assert.match(stderr, /^logged$/m);
+  assert.doesNotMatch(stderr, /not found/);
 });

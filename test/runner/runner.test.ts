@@ -95,6 +95,20 @@ test('a file that exits with 0 does not hide the later files of its process', sh
   assert.match(outcomes[1]!.failed[0]!.error, /has ended before the tests/);
 });
 
+test('a shared process refuses the mocks that would outlast their test', sharing, async (context) => {
+  const root = example(context, {
+    'shared/a': `test('twice', (t) => { t.mock.method(Date, 'now'); t.mock.method(Date, 'now'); });
+      test('a symbol', (t) => { t.mock.method({ [Symbol.iterator]() {} }, Symbol.iterator); });`,
+    'shared/b': "test('again', (t) => { t.mock.method(Date, 'now'); });",
+  });
+  const [first, second] = (await runAll(root)).outcomes;
+  assert.deepEqual(
+    first!.failed.filter(({ error }) => error.includes('would outlast its test')).map(({ title }) => title),
+    ['twice', 'a symbol'],
+  );
+  assert.deepEqual(second!.passed, ['again']);
+});
+
 test('a file fails if it cannot be loaded, or if it does not end within the limit', async (context) => {
   assert.equal((await runAll(example(context, { a: "throw new Error('at the start');" }))).failures, 1);
   const endless = example(context, { a: 'setInterval(() => {}, 1000);' });
