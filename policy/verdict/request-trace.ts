@@ -19,7 +19,6 @@ import type {
   RequestKind,
   TlsFilter,
 } from '../requests/filter.ts';
-import { decideHttp, headerChanges } from '../requests/http.ts';
 import { kafkaApiName } from '../requests/kafka.ts';
 import { decideRequest } from '../requests/match.ts';
 import { operationWords } from '../requests/operations.ts';
@@ -35,18 +34,10 @@ import {
 import { targetHint } from '../requests/target.ts';
 import type { Query } from '../resolve/decide.ts';
 import { decideFilter, type RequestEntry } from '../resolve/request-entry.ts';
-import type { DeniedName, HeaderMatch } from '../rule.ts';
+import type { DeniedName } from '../rule.ts';
 import { getsSecret, secretPaths } from '../secret-target.ts';
-import {
-  bindingProblem,
-  fieldKey,
-  IN_QUERY,
-  type KnownSecret,
-  secretBindings,
-  type SecretLookup,
-  secretProblem,
-  secretText,
-} from '../secret-use.ts';
+import { secretBindings, type SecretLookup, secretProblem } from '../secret-use.ts';
+import { answerHttp, withBodyDenials } from './http-trace.ts';
 import type {
   Probe,
   RequestAnswer,
@@ -56,8 +47,6 @@ import type {
   TracePort,
   TraceQuery,
 } from './query.ts';
-
-const VERBS = { ADD: 'adds', REPLACE: 'sets', DELETE: 'removes', LOG: 'reports' };
 
 const TRAFFIC: Record<RequestKind, string> = {
   http: 'HTTP requests',
@@ -112,10 +101,31 @@ function decideByRules(
 ): RequestDecision | undefined {
   const names = query.peer.labels.flatMap((label) => /^fqdn:(.*)/.exec(label)?.[1] ?? []);
   const request = given && withHost(given, serverName ?? names[0]);
-  if (filter.kind !== 'tls') return { filter, ...(request && { asked: answer(filter, request, secretOf) }) };
+  if (filter.kind !== 'tls') {
+    const asked = request ? answer(filter, request, secretOf) : answerName(filter, names);
+    return { filter, ...(asked && { asked }) };
+  }
   if (request?.kind === 'kafka' || (request?.kind === 'http' && sendsPlainHttp(client)))
     return withoutTls(filter, request);
   return decideTls(filter, request, { names, serverName, secretOf });
+}
+
+/** Returns the denial of the destination's name if no request for it can pass. Else only a request has a verdict. */
+function answerName(filter: RequestFilter, [serverName, ...others]: string[]): RequestAnswer | undefined {
+  if (serverName === undefined || others.length > 0) return undefined;
+  const request: TlsRequest = { kind: 'tls', serverName };
+  if (filter.kind !== 'kafka') {
+    const denial = findNameDenial(filter, serverName);
+    return denial && deniedBy(denial, request);
+  }
+  return filter.layers.some((layer) => layer.length === 0)
+    ? { request, rule: 0, isAllowed: false }
+    : undefined;
+}
+
+/** Returns the entry of `weir.egress-deny` that denies all requests for a name. */
+function findNameDenial({ denied }: HttpFilter | TlsFilter, name: string): Clause<DeniedName> | undefined {
+  return denialsOfName(denied, name).find(({ match }) => !hasRequest(match));
 }
 
 /**
@@ -191,7 +201,9 @@ function verdictText({ request, isAllowed, rule, cause }: RequestAnswer, kind: R
   const text = requestText(request);
   if (isAllowed) return rule === 0 ? `no rule restricts ${text}` : `rule ${rule} allows ${text}`;
   if (cause !== undefined) return `${text} is denied: ${cause}`;
-  if (rule === 0) return `${text} is denied: labels and rules expect different protocols on this port`;
+  const example = kind === 'kafka' ? ', as weir.egress-deny and a rule for Kafka do' : '';
+  if (rule === 0)
+    return `${text} is denied: labels and rules expect different protocols on this port${example}`;
   if (request.kind !== kind) return `${text} is denied: rule ${rule} allows only ${TRAFFIC[kind]}`;
   const problem = request.kind === 'http' ? targetHint(request.path) : undefined;
   return `${text} is denied: ${problem ?? `rule ${rule} allows only other ${TRAFFIC[kind]}`}`;
@@ -273,7 +285,7 @@ export function decideTls(
       }),
     };
   }
-  const denial = denialsOfName(filter.denied, serverName).find(({ match }) => !hasRequest(match));
+  const denial = findNameDenial(filter, serverName);
   if (denial !== undefined) return { filter, asked: deniedBy(denial, { kind: 'tls', serverName }) };
   if (request === undefined) return { filter };
   const isNameless = request.kind === 'http' && serverName === '' && context.serverName === undefined;
@@ -353,121 +365,4 @@ function nameMismatch(name: string, request: Asked, { names }: TlsTraceContext):
   if (!names.includes(name)) return `the server name ${name} is not a name of the destination`;
   if (request.kind === 'tls' || nameIn(request) === name) return undefined;
   return `the host ${request.host} is not the server name`;
-}
-
-export interface HttpTraceContext {
-  secretOf: SecretLookup;
-  /** The name of the server, if it gets TLS on port 443. */
-  verified?: string | undefined;
-  /** The secrets of the client's label for this server. */
-  labelled?: readonly KnownSecret[];
-}
-
-type Layers = HttpFilter['layers'];
-
-/** Decides on an HTTP request with the secrets of its rules, and describes what the proxy does to its headers. */
-export function answerHttp(written: Layers, request: HttpRequest, context: HttpTraceContext): RequestAnswer {
-  const layers = withMatches(written, (match) => withValue(match, context));
-  const verdict = { request, ...decideHttp(layers, request) };
-  const changes = withLabelled(headerChanges(layers, request), context.labelled ?? []);
-  if (request.method.toUpperCase() === 'TRACE' && changes.some(putsSecret))
-    return { ...verdict, isAllowed: false, isFinal: true, cause: 'the answer would repeat a secret' };
-  if (verdict.isAllowed)
-    return { ...verdict, effects: [...bodyEffects(layers, request), ...changes.map(changeText)] };
-  const cause = unusableSecret(written, request, context);
-  return { ...verdict, ...(cause !== undefined && { cause }) };
-}
-
-/** Describes the operations on which the verdict depends, if the trace names none. */
-function bodyEffects(layers: Layers, request: HttpRequest): string[] {
-  if (request.body !== undefined) return [];
-  return layers.flatMap((layer) => {
-    const bodies = layer
-      .filter((clause) => decideHttp([[clause]], request).isAllowed)
-      .map(({ match }) => match.body);
-    const lists = bodies.flatMap((body) => (typeof body === 'object' ? operationWords(body.operations) : []));
-    if (lists.length < bodies.length) return [];
-    return `denies it unless its body ${lists.join() === 'query' ? 'is a GraphQL query' : `has only: ${lists.join('; or ')}`}`;
-  });
-}
-
-/** Adds the entries of `weir.egress-deny` that would match an allowed POST with another body. */
-function withBodyDenials(
-  found: RequestAnswer,
-  { denied = [] }: HttpFilter,
-  request: HttpRequest,
-): RequestAnswer {
-  if (!found.isAllowed || request.body !== undefined) return found;
-  const effects = denied.flatMap((denial) => {
-    const { body } = denial.match;
-    return body && findDenial([denial], { ...request, body })
-      ? `denies ${operationWords(body.operations)}`
-      : [];
-  });
-  return { ...found, effects: [...effects, ...(found.effects ?? [])] };
-}
-
-function withMatches(layers: Layers, change: (match: HeaderMatch) => HeaderMatch | never[]): Layers {
-  return layers.map((layer) =>
-    layer.map(({ rule, match }) => {
-      const headerMatches = match.headerMatches?.flatMap(change);
-      return { rule, match: { ...match, ...(headerMatches && { headerMatches }) } };
-    }),
-  );
-}
-
-/**
- * Gives a header match the value of its secret. If the secret cannot be used, the match gets no value, so its clause allows
- * nothing.
- */
-function withValue(match: HeaderMatch, context: HttpTraceContext): HeaderMatch {
-  if (match.secret === undefined) return match;
-  const { value: fallback, ...others } = match;
-  const value = matchProblem(match, context)
-    ? undefined
-    : (context.secretOf(match.secret)?.value ?? fallback);
-  return { ...others, ...(value !== undefined && { value }) };
-}
-
-function matchProblem(
-  { secret, value }: HeaderMatch,
-  { secretOf, verified }: HttpTraceContext,
-): string | undefined {
-  if (secret === undefined) return undefined;
-  const known = secretOf(secret);
-  if (known === undefined && value !== undefined) return undefined;
-  return secretProblem('headerMatches', secret, secretOf) ?? (known && bindingProblem(known, verified));
-}
-
-/** Returns the problem of a secret whose clause would otherwise fit the request. */
-function unusableSecret(layers: Layers, request: HttpRequest, context: HttpTraceContext): string | undefined {
-  const others = (match: HeaderMatch) => (matchProblem(match, context) ? [] : withValue(match, context));
-  const fits = (layer: Layers[number]): boolean =>
-    decideHttp(withMatches([layer], others), request).isAllowed;
-  if (!layers.every(fits)) return undefined;
-  return layers
-    .flat()
-    .filter((clause) => fits([clause]))
-    .flatMap(({ match }) => match.headerMatches ?? [])
-    .map((match) => matchProblem(match, context))
-    .find(Boolean);
-}
-
-/** Adds the secrets of the label to the header changes. They override a rule's change of the same header. */
-function withLabelled(changes: readonly HeaderMatch[], secrets: readonly KnownSecret[]): HeaderMatch[] {
-  const set = secrets.flatMap(({ name, header }): HeaderMatch[] =>
-    header ? [{ name: fieldKey(header.name), secret: { name }, mismatch: 'REPLACE' }] : [],
-  );
-  const isKept = ({ name, mismatch }: HeaderMatch): boolean =>
-    mismatch === 'LOG' || !set.some((each) => each.name === name);
-  return [...changes.filter(isKept), ...set];
-}
-
-function putsSecret({ secret, mismatch }: HeaderMatch): boolean {
-  return secret !== undefined && (mismatch === 'ADD' || mismatch === 'REPLACE');
-}
-
-function changeText(match: HeaderMatch): string {
-  const source = match.secret && putsSecret(match) ? ` from the secret ${secretText(match.secret)}` : '';
-  return `${VERBS[match.mismatch ?? 'LOG']} the ${match.name.startsWith(IN_QUERY) ? 'parameter' : 'header'} ${match.name}${source}`;
 }

@@ -31,24 +31,22 @@ export function labelsOfParty(
 }
 
 /**
- * Returns a party for each address to which a DNS name has resolved, up to `MAX_ADDRESSES`. Returns none if the party is
+ * Returns each address to which a DNS name has resolved, with its party, up to `MAX_ADDRESSES`. Returns none if the party is
  * not a DNS name.
  */
 export function resolvedParties(
   { datapath, learnedNames }: TraceSources,
   { labels = [] }: api.TraceParty,
-): api.TraceParty[] {
+): { name: string; address: string; party: api.TraceParty }[] {
   const [label = ''] = labels;
   if (labels.length !== 1 || !label.startsWith('fqdn:')) return [];
   const found = learnedNames.list().filter(({ name }) => `fqdn:${name}` === label.toLowerCase());
   // Rules on names do not apply to addresses of the host or of containers, so these are traced without the name.
-  return found
-    .slice(0, MAX_ADDRESSES)
-    .map(({ address }) =>
-      datapath.enforcement.namesOf(address).length > 0
-        ? { labels: [label, ADDRESS_LABEL + parseCidr(address).text] }
-        : { address },
-    );
+  return found.slice(0, MAX_ADDRESSES).map(({ name, address }) => {
+    const isNamed = datapath.enforcement.namesOf(address).length > 0;
+    const named = { labels: [label, ADDRESS_LABEL + parseCidr(address).text] };
+    return { name, address, party: isNamed ? named : { address } };
+  });
 }
 
 /**

@@ -54,18 +54,33 @@ export interface HostQuery extends ParsedTrace {
 }
 
 /**
- * Returns the trace of a connection. If the destination is a DNS name that the rules allow, the addresses to which it
- * has resolved are traced too, because a deny rule may cover one of them. The result is then the trace of that address.
+ * Returns the trace of a connection. If the destination is a DNS name, the addresses to which it has resolved are traced
+ * too, because a rule on addresses may deny or allow one of them. The result is then the trace of that address.
  */
 export function traceHere(sources: TraceSources, request: HostQuery): Trace {
   const result = runTrace(sources, request);
-  if (result.verdict === 'denied') return result;
-  const results = resolvedParties(sources, request.destination).map((destination) =>
-    runTrace(sources, { ...request, destination }),
+  if (result.verdict === 'denied') return traceAllowedAddress(sources, request, result) ?? result;
+  const results = resolvedParties(sources, request.destination).map(({ party }) =>
+    runTrace(sources, { ...request, destination: party }),
   );
   return (
     results.find(({ verdict }) => verdict === 'denied') ?? traceAddressOverLimit(sources, request) ?? result
   );
+}
+
+/** Returns the trace of an address that the rules allow, for a DNS name that is not allowed, denied or blocked. */
+function traceAllowedAddress(sources: TraceSources, request: HostQuery, ofName: Trace): Trace | undefined {
+  if (ofName.matched.some(({ verdict, rule }) => verdict === 'deny' && rule > 0)) return undefined;
+  for (const { name, address, party } of resolvedParties(sources, request.destination)) {
+    if (sources.domainLists.blocker(name) !== undefined) return undefined;
+    const result = runTrace(sources, { ...request, destination: party });
+    if (result.verdict !== 'denied')
+      return withReason(
+        result,
+        `no rule allows the name, but its address ${address} passes: ${result.reason}`,
+      );
+  }
+  return undefined;
 }
 
 /**
