@@ -197,3 +197,16 @@ test('the schema and the parser agree on documents with a changed, moved or miss
     { numRuns: sized(300, 30_000) },
   );
 });
+
+test('a rule without a key yet is no other kind of document, so that an editor offers the keys of a rule', () => {
+  const conditionsOf = (schema: Tree): Tree[] =>
+    'if' in schema ? [schema['if'] as Tree, ...conditionsOf(schema['else'] as Tree)] : [];
+  const conditions = conditionsOf((POLICY_SCHEMA['definitions'] as Record<string, Tree>)['document']!);
+  const ajv = new Ajv({ strictTypes: false });
+  assert.equal(conditions.length, 2);
+  for (const typed of [null, 'end'])
+    assert.equal(
+      conditions.some((condition) => ajv.validate(condition, typed)),
+      false,
+    );
+});

@@ -86,12 +86,13 @@ const IS_COMPOSE: Schema = { not: { propertyNames: { not: { pattern: '^(services
 /** A file of `weir cluster backup`, which nobody edits. */
 const backup: Schema = { properties: { version: { enum: [1, '1'] }, entries: list({ type: 'object' }) } };
 
+/** The conditions name the type, because an editor would else take a rule without a key yet for a Kubernetes object. */
 const document: Schema = {
   type: 'object',
   ...choose(
     [
-      [hasAny('kind', 'apiVersion'), ref('kubernetesObject')],
-      [IS_COMPOSE, ref('composeFile')],
+      [{ type: 'object', ...hasAny('kind', 'apiVersion') }, ref('kubernetesObject')],
+      [{ type: 'object', ...IS_COMPOSE }, ref('composeFile')],
     ],
     ref('rule'),
   ),
