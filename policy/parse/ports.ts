@@ -26,6 +26,16 @@ export function sharesTcpPort(some: readonly PortSpec[], others: readonly PortSp
   );
 }
 
+/** Returns the first TCP ports of `some` that `others` have too. */
+export function sharedTcpPorts(some: readonly PortSpec[], others: readonly PortSpec[]): PortSpec | undefined {
+  const spec = some.find((each) => sharesTcpPort([each], others));
+  if (spec?.endPort === undefined) return spec;
+  const [first, last] = [Number(spec.port), spec.endPort];
+  const [from, to] = portRanges(others, 'TCP').find((range) => first <= range[1] && range[0] <= last)!;
+  const [port, endPort] = [Math.max(first, from), Math.min(last, to)];
+  return { protocol: spec.protocol, port: String(port), ...(endPort > port && { endPort }) };
+}
+
 export function includesUdpHttps(specs: readonly PortSpec[]): boolean {
   return portRanges(specs, 'UDP').some(([first, last]) => first <= 443 && 443 <= last);
 }

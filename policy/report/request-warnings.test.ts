@@ -34,6 +34,15 @@ test('warns if another rule allows all requests of the same peer and port', () =
     );
 });
 
+test('a warning about a range names only the ports that the other rule has too', () => {
+  const range = `{${WEB}, toPorts: [{ports: [{port: 50, endPort: 99}], ${GET}}]}`;
+  const portsWith = (other: string) =>
+    warningsOn(range, other).map((text) => /on port (\S+)/.exec(text)?.[1]);
+  assert.deepEqual(portsWith(item(WEB, '', 53)), ['53']);
+  assert.deepEqual(portsWith('{toPorts: [{ports: [{port: 1, endPort: 60}]}]}'), ['50-60']);
+  assert.deepEqual(portsWith(`{${WEB}}`), ['50-99']);
+});
+
 test('does not warn about other peers and ports, or an exception for some peers', () => {
   const others = [item(WEB, '', 81), item('fromEntities: [world]'), item(WEB, GET), '{}'];
   const exception = item('fromEndpoints: [{matchLabels: {app: web, admin: "1"}}]');

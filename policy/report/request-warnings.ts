@@ -13,7 +13,7 @@
 import { cidrContains, parseCidr } from '../../base/core/index.ts';
 import { NETWORK_LABEL } from '../../base/identity/index.ts';
 import { quote } from '../parse/field.ts';
-import { HTTPS, includesUdpHttps, sharesTcpPort } from '../parse/ports.ts';
+import { HTTPS, includesUdpHttps, sharedTcpPorts, sharesTcpPort } from '../parse/ports.ts';
 import { ruleHeaderMatches } from '../requests/http.ts';
 import { portRequestKind, usedRequestKinds } from '../requests/kinds.ts';
 import { type PortPart, splitPortRule } from '../requests/port-rule.ts';
@@ -93,7 +93,7 @@ function overridden(grant: Grant, lists: readonly (readonly Grant[])[]): string[
   for (const list of lists) {
     const other = list.find((each) => overrides(each, grant));
     if (other === undefined) continue;
-    const port = grant.ports.find((each) => sharesTcpPort([each], other.ports));
+    const port = sharedTcpPorts(grant.ports, other.ports);
     const [subject, peers] = [grantSubject(grant, port), `peers for which ${ownerText(other, grant)}`];
     if (displaces(other, grant))
       return [`${subject} have no effect on ${peers} has ${NAMES[other.kind]}, which take precedence`];
