@@ -70,6 +70,7 @@ for (const [line, expected] of Object.entries({
   "weir run --allow 'a.com:443 GET /' --allow '@": '@npm @ours',
   'weir sandbox claude --allow @o': '@ours',
   'weir allow solo @n': '@npm',
+  'weir run --allow @npm,@o': '@npm,@ours',
   'weir policy import ': 'files',
   'weir run --rules ': 'files',
   'weir run -- --al': 'files',

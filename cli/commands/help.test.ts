@@ -28,6 +28,11 @@ test('the name of a command and of pages shows the command, and then names the p
   assert.match(await help('guides/protect'), /^.+\n=+\n/);
 });
 
+test('the help for a coding agent has the options of its sandbox', async () => {
+  assert.match((await runWeir(['sandbox', 'claude', '--help'])).out, /^ +--in-place /m);
+  assert.match(await help('sandbox', 'claude'), /^ +--allow /m);
+});
+
 test('a command without a page of its name names its pages too', async () => {
   assert.match(await help('service'), /\nIn the manual: weir help ports, weir help services\n$/);
 });
@@ -63,6 +68,10 @@ for (const [topic, hint] of [
   ['firewals', /did you mean firewall or firewalls\?/],
   ['PORT_IN_USED', /did you mean PORT_IN_USE\?/],
   ['firewalls#nftable', /no section "nftable" \(did you mean firewalls#nftables\?/],
+  ['weir.egress', /did you mean .*labels/],
+  ['log-level', /did you mean settings\?/],
+  ['weir.yaml', /did you mean settings/],
+  ['@npm', /did you mean .*presets/],
   ['../../README', /weir help topics lists the pages/],
 ] as const)
   test(`weir help ${topic} fails with one line that says what to try`, async () => {

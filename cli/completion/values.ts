@@ -54,8 +54,10 @@ async function presets(request: Request): Promise<string[]> {
   return listed?.map(({ name }) => name) ?? installedNames('policy/presets');
 }
 
+/** Returns the presets as entries, each after those that a list has so far. */
 async function presetEntries(request: Request): Promise<string[]> {
-  return (await presets(request)).map((name) => `@${name}`);
+  const earlier = request.start.slice(0, request.start.lastIndexOf(',') + 1);
+  return (await presets(request)).map((name) => `${earlier}@${name}`);
 }
 
 /** Each pattern matches a command with one of its options or arguments: `observe --project`, or `cut <container>`. */

@@ -16,6 +16,7 @@ import {
   listPages,
   lookUp,
   type Page,
+  pagesListing,
   pagesNamed,
   shortName,
   titleOf,
@@ -125,7 +126,8 @@ function notFound(topic: string, commands: string[]): CommandError {
     return usage(`the page ${name} has no section "${anchor}"`, question(near) + whole);
   }
   const pages = name.includes('/') ? listPages().map((each) => each.name) : shortNames();
-  const near = similar(name, [TOPICS, ...commands, ...pages, ...listCodes()]);
+  const lists = pagesListing(name).map((each) => shortName(each, commands));
+  const near = [...new Set([...similar(name, [TOPICS, ...commands, ...pages, ...listCodes()]), ...lists])];
   return usage(
     `"${name}" is not a command, a page or an error code`,
     `${question(near.length > 0 ? near : sectionsNamed(name, commands))}weir help ${TOPICS} lists the pages`,

@@ -32,6 +32,7 @@ const BESIDE_DOCS: Page[] = [
 ];
 const ERRORS: Page = { name: 'reference/errors', path: 'docs/reference/errors.md' };
 const DROP_REASONS: Page = { name: 'reference/drop-reasons', path: 'docs/reference/drop-reasons.md' };
+const LISTS = ['reference/settings', 'reference/labels', 'reference/presets'];
 
 let pages: Page[] | undefined;
 
@@ -68,6 +69,13 @@ export function shortName(page: Page, commands: readonly string[]): string {
 
 function readPage({ path }: Page): string {
   return readFileSync(installedPath(path), 'utf8');
+}
+
+/** Returns the pages that list a label, a setting or a preset with this name. */
+export function pagesListing(name: string): Page[] {
+  const namesIn = (page: Page): string[] =>
+    readPage(page).match(/(?<=`(?:[\w/]*\/)?)[\w.@-]+(?=[`:= ])/g) ?? [];
+  return LISTS.flatMap(pagesNamed).filter((page) => namesIn(page).includes(name));
 }
 
 export function titleOf(page: Page): string {

@@ -35,6 +35,8 @@ function addStart(group: Command, context: Context): void {
       const { startSandbox } = await import('./start.ts');
       context.exitCode = await startSandbox(context, command, { ...options, agent, words });
     });
+  // commander answers `weir sandbox claude --help` with the help of the group.
+  group.addHelpText('after', () => `\n${start.helpInformation().trimEnd()}`);
 }
 
 export function addSandbox(program: Command, context: Context): void {
