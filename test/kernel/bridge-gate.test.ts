@@ -159,7 +159,8 @@ test("the gate holds back DNS only behind a port with one of Docker's names", as
   const gate = new Gate(bpffs.path);
   const rename = (name: string): void => {
     const former = netlink.links().find(({ index }) => index === ofLxc.ifindex)!.name;
-    run(`ip link set ${former} down name ${name} && ip link set ${name} up`);
+    // Older kernels rename only a device that is already down.
+    run(`ip link set ${former} down && ip link set ${former} name ${name} && ip link set ${name} up`);
   };
   context.after(() => (rename(ofLxc.name), gate.remove()));
   gate.write();
