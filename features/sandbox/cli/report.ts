@@ -39,6 +39,8 @@ export interface Report extends Totals {
 const PROXY_LOG_MS = 75;
 /** The timeout for the agent's answers that only add details to the report. */
 const ASK_MS = 2_000;
+/** The timeout for the presets is longer, because the agent may have to read and expand them all first. */
+const PRESETS_MS = 10_000;
 
 /**
  * Collects the flows of a sandbox. Call it before the container starts, and `finish` after it has ended. `finish` waits
@@ -110,7 +112,7 @@ export async function finalReport(
  */
 async function withPresets(client: Client, report: Report): Promise<Report> {
   if (report.denied.every(({ allow }) => allow === undefined)) return report;
-  const all = await client.call('listPresets', { timeoutMs: ASK_MS }).catch(() => []);
+  const all = await client.call('listPresets', { timeoutMs: PRESETS_MS }).catch(() => []);
   const denied = report.denied.map((denial) => {
     const presets = presetsFor(denial, all);
     return presets.length === 0 ? denial : { ...denial, presets };
