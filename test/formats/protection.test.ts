@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
+import { Gate } from '../../features/bridges/gate.ts';
 import { Queue } from '../../features/notify/queue.ts';
 import { Logins } from '../../features/page/logins.ts';
 import { EntryFile } from '../../features/protect/review/entry-file.ts';
@@ -36,6 +37,9 @@ test('the agent keeps the protection, cuts, revisions and blocked domains of 0.5
   assert.match(await text('/v1/policy/history/2'), /weir:protect=shop/);
   assert.match(await text('/v1/block/check?address=ads.example'), /"manual"/);
   assert.equal((await call<api.Bridges>(place.api, '/v1/bridges')).on, true);
+  // The process that holds the gate's table would outlive the agent.
+  await place.end();
+  new Gate(place.bpffs.path).remove();
 });
 
 test("the page's password of 0.5.0 still logs in", async () => {
