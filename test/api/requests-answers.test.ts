@@ -92,7 +92,7 @@ async function curl(slot: number, paths: string[], ...options: string[]): Promis
   return output.split('\n').at(-1) ?? '';
 }
 
-/** Waits for the records of all requests so far. They arrive in order, but can arrive after the client has its answer. */
+/** Waits for the records that the proxy has logged so far. */
 async function awaitRecords(): Promise<void> {
   await rig.connect(PLAIN).status('GET /last');
   await rig.record((record) => pathOf(record) === '/last');
@@ -107,14 +107,18 @@ async function forgetRequests(): Promise<void> {
 async function arrivals(slot: number, paths: string[], ...options: string[]): Promise<number> {
   await forgetRequests();
   await curl(slot, paths, ...options);
-  await awaitRecords();
+  const what = `${slot} ${paths.join()} ${options.join(' ')}`;
   const count = seen.filter(({ url }) => url === paths.at(-1)).length;
-  const records = rig.records.filter((record) => pathOf(record) === paths.at(-1));
+  const records = () => rig.records.filter((record) => pathOf(record) === paths.at(-1));
+  // HAProxy sends a 502 before it logs it, so another thread can log a later request first. The second wait only
+  // brings in surplus records.
+  await until(`${count} records of ${what}`, () => records().length >= count);
+  await awaitRecords();
   const expected = ['allowed', slot < H1 ? undefined : ['key']];
   assert.deepEqual(
-    records.map(({ verdict, secrets }) => [verdict, secrets]),
+    records().map(({ verdict, secrets }) => [verdict, secrets]),
     Array.from({ length: count }, () => expected),
-    `${slot} ${paths.join()} ${options.join(' ')}`,
+    what,
   );
   return count;
 }
