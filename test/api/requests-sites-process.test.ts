@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -249,9 +250,13 @@ test('counts an opened connection twice for the limit of its address, and limits
   };
   assert.deepEqual([await fill(CLIENT), await fill(OTHER_CLIENT)], [3, 3]);
   clients.close();
-  const session = await until('a free connection', () =>
-    clients.session(SLOT, a.name).catch(() => undefined),
-  );
+  // The proxy can still refuse a connection after its handshake. It sends its settings only to one that it admits.
+  const admitted = async () => {
+    const opened = await clients.session(SLOT, a.name);
+    await Promise.race([once(opened, 'remoteSettings'), once(opened, 'close')]);
+    return opened.destroyed ? undefined : opened;
+  };
+  const session = await until('a free connection', () => admitted().catch(() => undefined));
   const held = Array.from({ length: 6 }, () => session.request({ ':method': 'POST', ':path': '/stream' }));
   for (const stream of held) stream.on('error', () => undefined).resume();
   assert.equal(await statusOf(session), 429);
