@@ -92,7 +92,8 @@ function proxyPids(host: LabHost): number[] {
 }
 
 requests.test('ingress rules hold on every path, and the server sees the client', async (host) => {
-  assert.deepEqual(proxyPids(host), []);
+  // The proxy of an earlier file of the scene stays for some seconds after its last rule.
+  await eventually(() => assert.deepEqual(proxyPids(host), []));
   await setPolicy(
     host,
     ['web', 'old'].map((name) => rule(name, 'ingress', '/public/.*')),
