@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { api } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { callApi, statusOf } from './api.ts';
 import { IMAGE, importLabImage } from './containers.ts';
 import { Fleet } from './fleet.ts';
@@ -57,6 +58,15 @@ async function problems(): Promise<string[]> {
   return (await Promise.all(found)).flat();
 }
 
+/** Returns the addresses of all containers, after it has checked that each has two of its own. */
+async function expectDistinctAddresses(): Promise<string[]> {
+  const hosts = [...fleet.hosts.values()];
+  const endpoints = await Promise.all(hosts.map((host) => callApi<api.Endpoint[]>(host, '/v1/endpoints')));
+  const addresses = endpoints.flat().map(({ ipv4 }) => ipv4);
+  assert.equal(new Set(addresses).size, 2 * hosts.length, addresses.join(' '));
+  return addresses;
+}
+
 async function expectWorking(): Promise<void> {
   const isOk = async (): Promise<boolean> => (await problems()).length === 0;
   await until('every status is Ok', isOk, SLOW_MS).catch(async () => assert.deepEqual(await problems(), []));
@@ -66,9 +76,7 @@ async function expectWorking(): Promise<void> {
     [...fleet.hosts.keys()].toSorted(),
   );
   const hosts = [...fleet.hosts.values()];
-  const endpoints = await Promise.all(hosts.map((host) => callApi<api.Endpoint[]>(host, '/v1/endpoints')));
-  const addresses = endpoints.flat().map(({ ipv4 }) => ipv4);
-  assert.equal(new Set(addresses).size, 2 * hosts.length);
+  const addresses = await expectDistinctAddresses();
   const script = 'for address; do curl -fsS -m 60 -o /dev/null $address/passwd; done';
   for (const host of hosts) await host.docker('exec', 'shop_web_1', 'sh', '-ec', script, 'sh', ...addresses);
 }
@@ -147,6 +155,12 @@ test('temporary hosts return by themselves after an outage, although others have
     async () => (await callApi<api.Node[]>(first, '/v1/nodes')).length === fleet.hosts.size,
     SLOW_MS,
   );
+  // A status is Ok once the old addresses are gone, which is before the restarted container serves again.
+  await eventually(async () => {
+    await expectDistinctAddresses();
+    for (const name of away)
+      await fleet.hosts.get(name)!.docker('exec', 'shop_web_1', 'curl', '-fsS', '127.0.0.1/passwd');
+  });
   await expectWorking();
   assert.match(away.map((name) => fleet.hosts.get(name)!.agentLog(Infinity)).join(), /restarted a container/);
 });
