@@ -97,7 +97,8 @@ test('three members of etcd work that are all distant from each other', async (c
     await cluster.segment.delay(machine, program, half);
     await cluster.startAgent(index, []);
   }
-  await cluster.unite();
+  // Two members are added one after the other, which takes about a minute at this distance.
+  await cluster.unite(cluster.hosts, 240_000);
   await untilOk(cluster.hosts);
   await expectCommandsWork(context, cluster.hosts);
 });

@@ -83,7 +83,7 @@ export class ClusterLab implements AsyncDisposable {
   }
 
   /** Makes hosts a cluster that weir manages, and waits until three of them have its data, or one of two. */
-  async unite(hosts: readonly LabHost[] = this.hosts): Promise<void> {
+  async unite(hosts: readonly LabHost[] = this.hosts, timeoutMs = 60_000): Promise<void> {
     const [first, ...others] = hosts as [LabHost, ...LabHost[]];
     const [, token = ''] = /cluster join (\S+)/.exec(await first.weir('cluster', 'init')) ?? [];
     for (const host of others) await host.weir('cluster', 'join', token);
@@ -92,7 +92,7 @@ export class ClusterLab implements AsyncDisposable {
       await until(
         'the agent uses all members of etcd',
         async () => usesAll.test((await host.attemptWeir('status')).stdout),
-        60_000,
+        timeoutMs,
       );
   }
 
