@@ -27,6 +27,15 @@ export function isUnsent(error: unknown): boolean {
   );
 }
 
+/**
+ * For a request that has timed out on a new connection, returns the ms that the connection took to open. gRPC has this
+ * time only in its message: "Deadline exceeded after 3.000s,LB pick: 2.580s,remote_addr=…".
+ */
+export function connectMsOf(error: unknown): number | undefined {
+  const seconds = error instanceof GRPCDeadlineExceededError && /LB pick: ([\d.]+)s/.exec(error.message)?.[1];
+  return seconds ? 1000 * Number(seconds) : undefined;
+}
+
 /** Whether etcd, or gRPC at either end, has refused a message for its size. */
 export function isTooLarge(error: unknown): boolean {
   return /too large|larger than max|size larger than/.test(describeError(error));

@@ -2,7 +2,7 @@
 import { BrokenCircuitError, type IDefaultPolicyContext, type IPolicy, noop } from 'cockatiel';
 import { isRecoverableError } from 'etcd3';
 import { backoffMs, distantTimeout, monotonicClock } from '../../core/index.ts';
-import { isFromLearner } from './failure.ts';
+import { connectMsOf, isFromLearner } from './failure.ts';
 
 /** The shortest and the longest time for which a member that has failed gets no requests. */
 const MIN_PAUSE_MS = 500;
@@ -11,6 +11,8 @@ const MAX_PAUSE_MS = 30_000;
 const CONNECT_MS = 2_000;
 /** A member's round trip is the shortest of this many requests, because the others may have been large or have waited. */
 const SAMPLES = 5;
+/** A connection opens in three round trips: one each for TCP, TLS and HTTP/2. */
+const CONNECT_ROUND_TRIPS = 3;
 
 /** The time until which a member gets no requests, and its failures in a row, each of which doubles the pause. */
 interface Pause {
@@ -37,7 +39,7 @@ export class Members {
     this.#urls = urls;
   }
 
-  /** The round trip to the slowest member that may get the next request. It is 0 until one has answered. */
+  /** The round trip to the slowest member that may get the next request. It is 0 until one has been reached. */
   get roundTripMs(): number {
     const usesNearest = this.#pauseOf(this.#nearest)?.failures === 0;
     const used = [...this.#durations].filter(([url]) =>
@@ -77,9 +79,13 @@ export class Members {
     try {
       const result = await task({ signal: new AbortController().signal });
       pause.failures = pause.until = 0;
-      this.#measure(url, result, monotonicClock.now() - now);
+      // Only an answer has a header. A task that opens a stream returns before it has sent anything.
+      if (result instanceof Object && 'header' in result) this.#measure(url, monotonicClock.now() - now);
       return result;
     } catch (error) {
+      // A distant member may never answer within the timeout for a LAN, so its connection has to show the distance.
+      const connectMs = this.#durations.has(url) ? undefined : connectMsOf(error);
+      if (connectMs !== undefined) this.#measure(url, connectMs / CONNECT_ROUND_TRIPS);
       if (isRecoverableError(error as Error) || isFromLearner(error)) {
         if (monotonicClock.now() - this.connection >= distantTimeout(CONNECT_MS, this.roundTripMs))
           this.connection = monotonicClock.now();
@@ -98,9 +104,7 @@ export class Members {
     return this.#pauses.get(url);
   }
 
-  #measure(url: string, result: unknown, ms: number): void {
-    // Only an answer has a header. A task that opens a stream returns before it has sent anything.
-    if (result instanceof Object && 'header' in result)
-      this.#durations.set(url, [...(this.#durations.get(url) ?? []), ms].slice(-SAMPLES));
+  #measure(url: string, ms: number): void {
+    this.#durations.set(url, [...(this.#durations.get(url) ?? []), ms].slice(-SAMPLES));
   }
 }

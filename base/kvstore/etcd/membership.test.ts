@@ -78,3 +78,10 @@ test('a full database refuses writes until its history is deleted, and then is s
   members.close();
   await assert.rejects(members.list(), { code: 'STORE_UNREACHABLE' });
 });
+
+test('new clients read from a member that is too distant to connect and answer in the time for a LAN', async (t) => {
+  const { server, members, store } = await start(t);
+  server.roundTripMs = 1_600;
+  const [listed, entry] = await Promise.all([members.list(), store.get('missing')]);
+  assert.deepEqual([listed.map(({ name }) => name), entry], [['default'], undefined]);
+});

@@ -2,10 +2,12 @@
  * Administers the etcd in which a cluster keeps its shared state. It lists, adds and removes members, which are the
  * etcd servers, reads their state and alarms, and frees space when their databases are full.
  */
+import { handleWhen, retry } from 'cockatiel';
 import { Etcd3 } from 'etcd3';
 import { describeError, HostError } from '../../core/index.ts';
 import { clientOptions, openClient } from './etcd-store.ts';
 import type { EtcdOptions } from './etcd-store.ts';
+import { connectMsOf } from './failure.ts';
 
 export interface EtcdMember {
   id: string;
@@ -43,6 +45,11 @@ export interface EtcdAlarms {
 const STATE_MS = 6_000;
 /** Timeout for rewriting a database of 2 GB. */
 const REWRITE_MS = 120_000;
+/** Repeats a read that has timed out on a new connection. The client knows the distance then, and waits longer. */
+const REPEATED_ONCE = retry(
+  handleWhen((error) => connectMsOf(error) !== undefined),
+  { maxAttempts: 1 },
+);
 
 export class EtcdMembership {
   readonly #client: Etcd3;
@@ -54,7 +61,7 @@ export class EtcdMembership {
   }
 
   async list(): Promise<EtcdMember[]> {
-    const { members } = await this.#call('list the members', () => this.#client.cluster.memberList({}));
+    const { members } = await this.#read('list the members', () => this.#client.cluster.memberList({}));
     return members.map(({ ID: id, name, peerURLs, clientURLs, isLearner }) => ({
       id,
       name,
@@ -106,7 +113,7 @@ export class EtcdMembership {
 
   /** Returns the alarms of all members, as reported by the member that answers. */
   async alarms(): Promise<EtcdAlarms> {
-    const { errors, header } = await this.#call('read the alarms', () => this.#client.maintenance.status());
+    const { errors, header } = await this.#read('read the alarms', () => this.#client.maintenance.status());
     return { names: alarmNames(errors), revision: Number(header.revision) };
   }
 
@@ -148,7 +155,7 @@ export class EtcdMembership {
    */
   async copy(prefix: string): Promise<{ key: string; value: unknown }[]> {
     const read = this.#client.getAll().prefix(prefix).serializable(true);
-    const { kvs } = await this.#call('read a copy', () => read.exec());
+    const { kvs } = await this.#read('read a copy', () => read.exec());
     return kvs.map(({ key, value }) => ({
       key: key.toString(),
       value: JSON.parse(value.toString()) as unknown,
@@ -157,6 +164,10 @@ export class EtcdMembership {
 
   close(): void {
     this.#client.close();
+  }
+
+  #read<T>(what: string, request: () => Promise<T>): Promise<T> {
+    return this.#call(what, () => REPEATED_ONCE.execute(request));
   }
 
   async #call<T>(what: string, request: () => Promise<T>): Promise<T> {

@@ -6,7 +6,7 @@ import type { Store } from '../../../base/kvstore/index.ts';
 
 /** Makes each client of etcd use `shared`. */
 export function mockEtcd({ mock }: TestContext, shared: Store, onClose: () => void): void {
-  const methods = { ...shared, probe: async () => {}, close: async () => onClose() };
+  const methods = { ...shared, probe: () => shared.get('probe'), close: async () => onClose() };
   for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(EtcdStore.prototype)))
     if (typeof value === 'function' && name !== 'constructor')
       mock.method(EtcdStore.prototype, name as 'get', methods[name as 'get'] ?? (() => assert.fail(name)));

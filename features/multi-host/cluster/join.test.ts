@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { type api, HostError, silentLog, UserError } from '../../../base/core/index.ts';
+import { type api, HostError, monotonicClock, silentLog, UserError } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
 // past the index: only the cluster's own code creates an authority.
@@ -145,6 +145,16 @@ test("an error of the data that is no guard's refusal is reported as an unreacha
   const { world, join } = newcomer(context);
   for (world.refusal of [new UserError('BAD_CIDR', 'no range'), new HostError('HOST_LOCKOUT', 'no answer')])
     await assert.rejects(join(), { code: 'CLUSTER_UNREACHABLE' });
+});
+
+test('a failed join advises opening a port only if etcd has never answered', async (context) => {
+  const { shared, world, join } = newcomer(context);
+  world.refusal = new Error('no answer');
+  await assert.rejects(join(), { hint: /^it has answered at first: .* join again$/ });
+  let now = 0;
+  context.mock.method(monotonicClock, 'now', () => (now += 10_000));
+  shared.get = () => Promise.reject(new Error('no answer'));
+  await assert.rejects(join(), { hint: /must reach https:..etcd.invalid:2379: open the TCP port/ });
 });
 
 test('a temporary host says so when it refuses a join with another time', async () => {

@@ -4,7 +4,14 @@
  *
  * An attempt is one request of the API. If it ends with JOIN_PENDING, the command makes another.
  */
-import { type api, describeError, HostError, type Log, UserError } from '../../../base/core/index.ts';
+import {
+  type api,
+  describeError,
+  distantTimeout,
+  HostError,
+  type Log,
+  UserError,
+} from '../../../base/core/index.ts';
 import { hostAndPort } from '../../../base/feature/index.ts';
 import type { Store } from '../../../base/kvstore/index.ts';
 import {
@@ -28,7 +35,7 @@ import { chooseAdvertisedAddress } from './advertised-address.ts';
 import { keepRequest } from './returning.ts';
 import type { Sources } from './sources.ts';
 
-/** Timeout for etcd to answer a new host. */
+/** The time for which a new host repeats a request to etcd, on a LAN. */
 const JOIN_MS = 5_000;
 /** The error codes that `join` passes on to the user. It reports most other failures as CLUSTER_UNREACHABLE. */
 const JOIN_REFUSALS = [
@@ -115,11 +122,13 @@ async function register(parts: Sources, admitted: Admitted, isForced: boolean): 
   const { membershipHooks: hooks, log, networks, networkSpecs, policy, store: local } = parts;
   const { urls, cluster, node, temporarySeconds: seconds } = admitted.membership;
   const store = await openStoreOf(admitted, log);
+  let hasAnswered = false;
   try {
     await withRetries(() => store.probe(), JOIN_MS);
+    hasAnswered = true;
     if (!isForced) for (const guard of hooks.guards) await guard.checkJoin(store);
     for (const data of hooks.data) await data.requireJoinable(local, store);
-    const id = await prepare(parts, { local, shared: store }, JOIN_MS);
+    const id = await prepare(parts, { local, shared: store }, distantTimeout(JOIN_MS, store.roundTripMs));
     await (seconds === undefined ? store.delete(TEMPORARY + node) : store.put(TEMPORARY + node, { seconds }));
     await store.delete(SILENT + node);
     for (const data of hooks.data) await data.share(local, store);
@@ -135,7 +144,9 @@ async function register(parts: Sources, admitted: Admitted, isForced: boolean): 
       throw cause;
     throw new HostError('CLUSTER_UNREACHABLE', `the data of cluster ${cluster} does not answer`, {
       cause,
-      hint: `this host must reach ${urls.join(' and ')}: open the TCP port; if the address is behind NAT, connect the hosts with a VPN`,
+      hint: hasAnswered
+        ? 'it has answered at first: check `weir cluster status` on a host of the cluster, and join again'
+        : `this host must reach ${urls.join(' and ')}: open the TCP port; if the address is behind NAT, connect the hosts with a VPN`,
     });
   } finally {
     await store.close();
