@@ -12,6 +12,10 @@ import { type Report, watchSandbox, withLocalhostAdvice } from './report.ts';
 import { addRun } from './run-command.ts';
 
 const { fakeAgent } = withCommands(addRun);
+const PRESETS = [
+  { name: 'reads', items: ['api.test:443 GET|HEAD /v1/.*', '*.cdn.test:443'] },
+  { name: 'needs-an-argument', items: ['takes <name>', 'api.test:443'] },
+];
 
 function lines(records: api.FlowRecord[]): string {
   return records.map((record) => `${JSON.stringify(record)}\n`).join('');
@@ -22,14 +26,13 @@ async function reportOf(
   flows: api.FlowRecord[],
   first = resolved(),
   unanswered: api.Unanswered[] = [],
+  presetsMs = 0,
 ): Promise<Report> {
   const records = [first, ...flows];
   let stream: ServerResponse | undefined;
   await using agent = await fakeAgent({
-    'GET /v1/presets': [
-      { name: 'reads', items: ['api.test:443 GET|HEAD /v1/.*', '*.cdn.test:443'] },
-      { name: 'needs-an-argument', items: ['takes <name>', 'api.test:443'] },
-    ],
+    'GET /v1/presets': (response: ServerResponse) =>
+      void setTimeout(() => response.end(JSON.stringify(PRESETS)), presetsMs),
     'GET /v1/sandbox/unanswered?source=10.0.0.2': unanswered,
     'POST /v1/flows': (response: ServerResponse) => {
       if (stream === undefined) return void (stream = response);
@@ -86,6 +89,11 @@ test('a denial names a preset only if that allows it', async () => {
     ['@reads', '@reads', '', '', '', ''],
   );
   assert.match(formatReport(report), /--allow 'api.test:443 GET \/v1\/a' {2}# or --allow '@reads'\n/);
+});
+
+test('a report waits longer for the presets than for other details', async () => {
+  const { denied } = await reportOf([lookup('a.cdn.test')], resolved(), [], 2_200);
+  assert.deepEqual(denied[0]?.presets, ['@reads']);
 });
 
 test('the queries of one lookup are one denial, and a name that only looks like a search is another', async () => {
