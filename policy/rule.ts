@@ -250,9 +250,10 @@ export interface Rule {
   secret?: { name: string; names: string[] };
   /**
    * An entry of `weir.egress-deny` with a DNS name, and the ports on which the proxy checks for it. With `isWhole`, DNS
-   * queries for the name are refused too.
+   * queries for the name are refused too. With `needsAddress`, the entry has a port on which weir can recognise the name
+   * only by its address.
    */
-  denies?: { site: DeniedName; ports: PortSpec[]; isWhole: boolean };
+  denies?: { site: DeniedName; ports: PortSpec[]; isWhole: boolean; needsAddress?: true };
   /** Set on the rules for an `unwanted` entry of a preset, to the name of that preset, such as `@claude`. */
   unwantedBy?: string;
   /** Marks the rule for the item `* learn`. It does not apply to names for which the proxy adds a secret. */

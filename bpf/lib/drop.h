@@ -56,7 +56,8 @@ enum drop_reason {
 	 * DNS_NAME: DNS query denied
 	 *
 	 * The container has sent a DNS query for a name that no [rule](../guides/egress.md) lets it resolve. Or it has
-	 * sent the query to a DNS server that Docker has not configured for it.
+	 * sent the query to a DNS server that Docker has not configured for it. Or the name is denied on one port, and
+	 * [leads to a host or a container](sandbox.md#deny-names-and-requests).
 	 */
 	DROP_DNS_NAME = 222,
 	/*

@@ -62,7 +62,12 @@ test('the proxy denies a name on the ports of the web, and the datapath on the o
       { toFQDNs: [{ matchName: 'a.io' }], toPorts: [{ ports: [tcp('442'), tcp('444'), udp('443')] }] },
       { toEndpoints: [{ matchLabels: { 'weir:name': 'a.io' } }], toPorts },
     ],
-    denies: { site: { text: 'a.io:442-444/tcp', name: 'a.io' }, ports: [tcp('443')], isWhole: false },
+    denies: {
+      site: { text: 'a.io:442-444/tcp', name: 'a.io' },
+      ports: [tcp('443')],
+      isWhole: false,
+      needsAddress: true,
+    },
   });
 });
 

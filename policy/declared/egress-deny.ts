@@ -281,12 +281,15 @@ function nameDenial(text: string, name: NameSelector, toPorts: PortRule[] | unde
     (rest, port) => rest.flatMap((spec) => (spec.protocol === 'TCP' ? withoutPort(spec, port) : spec)),
     ports,
   );
+  const site = { text, name: selectorName(name) };
+  const isWeb = ({ port, endPort }: PortSpec): boolean => !endPort && WEB_PORTS.includes(Number(port));
+  const needsAddress = toPorts !== undefined && site.name !== PUBLIC_NAMES && !ports.every(isWeb);
   return {
     egressDeny: [
       { toFQDNs: [name], toPorts: [{ ports: [...others, ...quicPorts(proxied)] }] },
       ...containerItems([{ name, ...(toPorts && { toPorts }) }]).map(egressItem),
     ],
-    denies: { site: { text, name: selectorName(name) }, ports: proxied, isWhole: toPorts === undefined },
+    denies: { site, ports: proxied, isWhole: toPorts === undefined, ...(needsAddress && { needsAddress }) },
   };
 }
 

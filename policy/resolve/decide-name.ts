@@ -121,14 +121,18 @@ export function acceptsQuery(
   return decide(entries, { ...query, direction: 'ingress' }).verdict === 'allow';
 }
 
-/** Returns a function that finds the number of the rule which keeps an endpoint from resolving a name; 0 for none. */
+/**
+ * Returns a function that finds the number of the rule which keeps an endpoint from resolving a name; 0 for none. `kind`
+ * selects the rules: those that refuse the query, or those that withhold an answer with an address that they cannot deny.
+ */
 export function nameDenials(
   policy: CompiledPolicy,
   subject: Peer,
   context: PolicyContext,
+  kind: 'isWhole' | 'needsAddress' = 'isWhole',
 ): (name: string) => number {
   const rules = new SubjectPolicy(policy, subject, [], context).rules.filter(
-    ({ rule }) => rule.denies?.isWhole,
+    ({ rule }) => rule.denies?.[kind],
   );
   return (name) => rules.find(({ rule }) => selectsName(rule.denies?.site.name ?? '', name))?.number ?? 0;
 }

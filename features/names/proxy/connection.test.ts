@@ -5,7 +5,9 @@ import type { AddressInfo, Server } from 'node:net';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { serveConnection } from './connection.ts';
+import { responsesUntilEnd, responseTo } from './dns.test-support.ts';
 import type { NameRules } from './name-rules.ts';
+import { PREFIX, withLength } from './stream.ts';
 
 const HOST = '127.0.0.1';
 /** A query for the address of api.example, with its length in front. */
@@ -93,4 +95,21 @@ test('a blocked query does not pass behind the bytes of another protocol', async
   assert.deepEqual(await once(client, 'data'), [other]);
   client.write(QUERY);
   await assert.rejects(once(client, 'data'), { code: 'ECONNRESET' });
+});
+
+test('a response that the rules withhold does not reach the client', async () => {
+  const response = withLength(responseTo(QUERY.subarray(PREFIX)));
+  const server = await listen(createServer((socket) => socket.once('data', () => socket.end(response))));
+  const rules = { ...ALLOWED, withholds: () => true };
+  const proxy = createServer({ allowHalfOpen: true }, (client) =>
+    serveConnection({
+      client,
+      resolve: () => undefined,
+      rulesOf: () => rules,
+      connect: () => connect(server, HOST),
+    }),
+  );
+  const client = connect(await listen(proxy), HOST);
+  client.write(QUERY);
+  assert.deepEqual(await responsesUntilEnd(client), ['api.example NXDOMAIN']);
 });

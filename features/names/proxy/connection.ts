@@ -215,8 +215,8 @@ class Connection {
   /** Reports a response, and returns the message that the client gets for it. Both begin with their length. */
   #accept(message: Buffer): Buffer {
     const { filterBlocked, onResponse } = this.#options;
-    const [response, rules] = [message.subarray(PREFIX), this.#rules];
-    if (rules !== undefined) report(response, rules);
+    const [received, rules] = [message.subarray(PREFIX), this.#rules];
+    const response = (rules && report(received, rules).refusal) ?? received;
     onResponse?.(response);
     return withLength(filterBlocked?.(response) ?? response);
   }

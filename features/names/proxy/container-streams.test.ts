@@ -176,3 +176,10 @@ test('the second server is not asked if the first one answers', async (context) 
   assert.equal(upstreams.length, 1);
   assert.deepEqual(await responsesUntilEnd(client), [ANSWER]);
 });
+
+test('a response that the rules withhold does not reach the client', async (context) => {
+  const { client, server } = await open(context, [{ ...ALLOWED, withholds: () => true }]);
+  client.end(QUERY);
+  (await server(0)).write(RESPONSE);
+  assert.deepEqual(await responsesUntilEnd(client), ['api.example NXDOMAIN']);
+});

@@ -359,7 +359,8 @@ export class ContainerDns {
         const isUsable = others.length === 0 || !isFailure(response.subarray(PREFIX));
         upstream.destroy(isUsable ? undefined : NO_ANSWER);
         if (!isUsable) return;
-        reportAndDeliver(response.subarray(PREFIX), route.rules, () => deliver(response.subarray(PREFIX)));
+        const answer = response.subarray(PREFIX);
+        reportAndDeliver(answer, route.rules, (refusal) => deliver(refusal ?? answer));
       })
       .write(message);
   }

@@ -7,13 +7,15 @@
  * before the container gets it. One `NameRules` object has the rules of one container for one DNS server.
  */
 import type { TCP, UDP } from '../../../base/core/index.ts';
-import { readAnswer, isSuccess, parseQuestion, type Target } from './message.ts';
+import { readAnswer, isSuccess, parseQuestion, refusalResponse, type Target } from './message.ts';
 
 export interface NameRules {
   /** Whether the container may resolve a name. */
   isAllowed(name: string): boolean;
   /** Called with the addresses of a name before the container gets them. */
   onAnswer(name: string, addresses: string[], ttlSeconds: number): void;
+  /** Whether the container must not get these addresses. Called after `onAnswer`, and reports the denial itself. */
+  withholds?(name: string, addresses: string[]): boolean;
   /**
    * Returns a promise if the answer for a name must be delayed, because weir's proxy for HTTP and TLS rules still has
    * to load rules or a certificate for connections to it. The promise never rejects.
@@ -72,23 +74,29 @@ export function passes(name: string, rules: NameRules, client: ClientPort): bool
 
 /**
  * Passes the addresses and aliases in a response to `rules`, which allows them. Ignores an invalid one. Returns the
- * name, if it has addresses.
+ * name if it has addresses, or the refusal that the container gets instead if the rules withhold them.
  */
-export function report(response: Buffer, rules: NameRules): string | undefined {
+export function report(response: Buffer, rules: NameRules): { name?: string; refusal?: Buffer } {
   const question = parseQuestion(response);
-  if (question === undefined || !isSuccess(response)) return undefined;
+  if (question === undefined || !isSuccess(response)) return {};
+  const { name, end } = question;
   const { addresses, targets, ttl } = readAnswer(response, question);
-  if (targets.length > 0) rules.onAlias?.(question.name, targets);
-  if (addresses.length === 0) return undefined;
-  rules.onAnswer(question.name, addresses, ttl);
-  return question.name;
+  if (targets.length > 0) rules.onAlias?.(name, targets);
+  if (addresses.length === 0) return {};
+  rules.onAnswer(name, addresses, ttl);
+  if (rules.withholds?.(name, addresses) !== true) return { name };
+  return { refusal: refusalResponse(response.subarray(0, end), end, 'nameError') };
 }
 
-/** Reports a response, and calls `deliver` as soon as its addresses can be used. */
-export function reportAndDeliver(response: Buffer, rules: NameRules, deliver: () => void): void {
-  const name = report(response, rules);
+/** Reports a response, and calls `deliver` as soon as its addresses can be used, with the refusal if there is one. */
+export function reportAndDeliver(
+  response: Buffer,
+  rules: NameRules,
+  deliver: (refusal?: Buffer) => void,
+): void {
+  const { name, refusal } = report(response, rules);
   const pending = name === undefined ? undefined : rules.pending?.(name);
-  if (pending === undefined) deliver();
+  if (pending === undefined) deliver(refusal);
   else void pending.then(() => orIgnore(deliver));
 }
 

@@ -63,7 +63,7 @@ test('a response with addresses waits for the proxy, and one without does not', 
 
 test('a response without aliases reports none', () => {
   assert.equal(
-    report(responseTo(QUERY), { ...ALLOWED, onAlias: () => assert.fail('it has no alias') }),
+    report(responseTo(QUERY), { ...ALLOWED, onAlias: () => assert.fail('it has no alias') }).name,
     'api.example',
   );
 });

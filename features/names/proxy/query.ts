@@ -111,7 +111,7 @@ export function answerItself(
   const answer = (addresses: readonly string[] | undefined): void => {
     const response =
       (addresses && answerWithAll(query, addresses, isDatagram, TTL_SECONDS)) ?? failureResponse(query);
-    reportAndDeliver(response, rules, () => reply(response));
+    reportAndDeliver(response, rules, (refusal) => reply(refusal ?? response));
   };
   const chosen = rules.ownAddresses?.(question.name);
   void chosen?.catch(() => undefined).then((addresses) => orIgnore(() => answer(addresses)));

@@ -176,3 +176,14 @@ test('the sockets for a server are closed ten seconds after the last query', (co
   context.mock.timers.tick(10_000);
   assert.deepEqual(closed(), [true, true]);
 });
+
+test('a response that the rules withhold reaches no waiting client', (context) => {
+  const { ask, ports, replies } = open(context);
+  const rules = { ...ALLOWED, withholds: () => true };
+  for (const id of [1, 2]) ask('git.example', { id, rules });
+  ports[0]!.answer(0);
+  assert.deepEqual(
+    replies.map((reply) => `${reply.readUInt16BE()} ${describeResponse(reply)}`),
+    ['1 git.example NXDOMAIN', '2 git.example NXDOMAIN'],
+  );
+});

@@ -216,10 +216,10 @@ export class Upstream {
    */
   #answer({ sender, waiting }: Query, response: Buffer): void {
     const message = response.length > LARGEST ? truncate(response) : response;
-    reportAndDeliver(response, sender.rules, () => {
+    reportAndDeliver(response, sender.rules, (refusal) => {
       for (const client of waiting)
         if (client === sender || isEqual(client, sender))
-          client.reply(withId(message, client.query.readUInt16BE()));
+          client.reply(withId(refusal ?? message, client.query.readUInt16BE()));
         else this.send(client);
     });
   }

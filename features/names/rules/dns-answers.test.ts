@@ -5,7 +5,18 @@ import { setImmediate } from 'node:timers/promises';
 import { monotonicClock } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { compile } from '../../../policy/index.ts';
-import { CLIENT, FOREIGN, LEARN, LOCAL, OUTSIDE, rig, type Setup, UDP } from './dns-rules.test-support.ts';
+import {
+  CLIENT,
+  FLOATING,
+  FOREIGN,
+  HOST,
+  LEARN,
+  LOCAL,
+  OUTSIDE,
+  rig,
+  type Setup,
+  UDP,
+} from './dns-rules.test-support.ts';
 import type { ProxiedNames } from './proxied-names.ts';
 
 const dns = [{ matchName: 'api.example' }, { matchName: 'listed.test' }];
@@ -167,4 +178,21 @@ test('with an upstream proxy, the agent chooses addresses in place of a trusted 
     chosen('api.example', {}, undefined, FOREIGN),
   ])
     assert.equal(await result, undefined);
+});
+
+test('a name that is denied on a port does not resolve to an address at which the denial cannot hold', () => {
+  const outcome = (entry: string, address: string, audit = false): [boolean | undefined, number] => {
+    const { at, denied, datapath } = rig({ rule, labels: [`weir:egress-deny=${entry}`] });
+    Object.assign(datapath, { audit });
+    const isWithheld = at(OUTSIDE).withholds?.('api.example', [...ADDRESSES, address]);
+    return [isWithheld, denied.filter((each) => each.rule !== 0 && each.isAudited === audit).length];
+  };
+  for (const address of [HOST, FLOATING, LOCAL])
+    assert.deepEqual(outcome('api.example:22', address), [true, 1]);
+  for (const entry of ['*.example:22/tcp', 'api.example:443-444', 'api.example:53/udp'])
+    assert.deepEqual(outcome(entry, HOST), [true, 1], entry);
+  assert.deepEqual(outcome('api.example:22', HOST, true), [false, 1]);
+  assert.deepEqual(outcome('api.example:22', OUTSIDE), [false, 0]);
+  for (const entry of ['other.example:22', 'api.example:443', 'api.example:3000 PUT', '*:22'])
+    assert.deepEqual(outcome(entry, HOST), [false, 0], entry);
 });

@@ -8,7 +8,7 @@ import { DnsRules, type DnsRulesOptions } from './dns-rules.ts';
 
 export const [TCP, UDP] = [6, 17];
 export const [CLIENT, LOCAL, REMOTE, SERVICE] = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4'];
-export const [HOST, OUTSIDE] = ['192.0.2.1', '198.51.100.53'];
+export const [HOST, FLOATING, OUTSIDE] = ['192.0.2.1', '192.0.2.9', '198.51.100.53'];
 /** Servers that Docker has not configured for the client. The second one is on a bridge of the host. */
 export const [FOREIGN, INSIDE] = ['203.0.113.53', '172.17.0.2'];
 /** All addresses that lead to a container with the label app=dns. */
@@ -51,7 +51,11 @@ function hostWith({ rule, ingress, noWorld, audit, hasSecret, labels: more = [] 
   const text = JSON.stringify([{ endpointSelector: { matchLabels: { app: 'bot' } }, ...rule }]);
   const parts = sketchOf<DnsRulesOptions>({
     datapath: {
-      endpoints: { list: () => endpoints, get: (key) => endpoints.find((each) => each.key === key) },
+      endpoints: {
+        list: () => endpoints,
+        hasAddress: (address) => address === LOCAL,
+        get: (key) => endpoints.find((each) => each.key === key),
+      },
       overlay: { list: () => new Map([[REMOTE, { ...server, name: 'far', host: '192.0.2.2' }]]) },
       ports: {
         list: () => [{ protocol: 'udp', hostAddress: '0.0.0.0', hostPort: 53, address: LOCAL, port: 5353 }],
@@ -70,10 +74,14 @@ function hostWith({ rule, ingress, noWorld, audit, hasSecret, labels: more = [] 
       object: {
         maps: { bridged: new Map(), endpoint: new Map([[LOCAL, {}]]), ipcache: new Map(), node: new Map() },
       },
-      ipcache: { sources: { host: [HOST], nodes: [] } },
+      ipcache: { sources: { host: [HOST], nodes: [], floating: [FLOATING] } },
       uplinks: { leadsInside: (address) => address === INSIDE },
       audit: false,
-      enforcement: { ranges: [], context: { mode: 'default', groupOf: () => 1 } },
+      enforcement: {
+        ranges: [],
+        namesOf: (address) => (address === HOST ? [] : ['api.example']),
+        context: { mode: 'default', groupOf: () => 1 },
+      },
     },
     redirect: {},
     endpoints: { isMixed: () => false },

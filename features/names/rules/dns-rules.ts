@@ -33,6 +33,7 @@ import type { Resolvers } from '../options.ts';
 import type { ClientPort, NameRules } from '../proxy/name-rules.ts';
 import type { DeniedQuery, RefusedAnswer } from './denied-query.ts';
 import { type DnsServer, serversAt } from './dns-server.ts';
+import { isNameless } from './nameless-address.ts';
 import type { ProxiedNames } from './proxied-names.ts';
 
 const DNS_PORT = 53;
@@ -166,6 +167,15 @@ export class DnsRules {
     const isAudited = (): boolean => isOpen && (owner.audit === true || datapath.audit);
     const subject = { id: owner.identity, labels: owner.labels };
     const denyingRule = nameDenials(query.policy, subject, datapath.enforcement.context);
+    const withholdingRule = nameDenials(query.policy, subject, datapath.enforcement.context, 'needsAddress');
+    const deny = (name: string, rule: number, port: ClientPort): void =>
+      onDenied({
+        name,
+        rule,
+        isAudited: isAudited(),
+        client: { ...port, address: client, endpoint },
+        ...this.#denier(query, servers, isListed(name) && rule === 0),
+      });
     let domains: string[] | undefined;
     return {
       searchDomains: () => (domains ??= [...runtime.searchDomainsOf(owner.containerId)]),
@@ -184,15 +194,15 @@ export class DnsRules {
         if (aliases.length === 0 || isListed(name)) this.#learn(query, name, addresses, ttl);
         for (const each of aliases) this.#learn(query, each, addresses, ttl);
       },
+      withholds: (name, addresses) => {
+        const rule = withholdingRule(name);
+        if (rule === 0 || !addresses.some((each) => isNameless(datapath, each))) return false;
+        // Several queries can share one answer, so the event has no port of the client.
+        deny(name, rule, { port: 0, protocol });
+        return !isAudited();
+      },
       pending: (name) => this.#pending(name, aliasesOf(name)),
-      onDenied: (name, port) =>
-        onDenied({
-          name,
-          rule: denyingRule(name),
-          isAudited: isAudited(),
-          client: { ...port, address: client, endpoint },
-          ...this.#denier(query, servers, isListed(name) && denyingRule(name) === 0),
-        }),
+      onDenied: (name, port) => deny(name, denyingRule(name), port),
       onForwarded: this.#denialReporter(servers, query),
     };
   }
