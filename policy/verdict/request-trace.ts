@@ -96,10 +96,12 @@ function withLimits(decision: RequestDecision, limits: ProxyLimits): RequestDeci
 function decideByRules(
   filter: RequestFilter,
   query: Query,
-  { request: given, serverName, secretOf = () => undefined }: TraceQuery,
+  { request: given, destinationName, serverName, secretOf = () => undefined }: TraceQuery,
   client: RequestDecision | undefined,
 ): RequestDecision | undefined {
-  const names = query.peer.labels.flatMap((label) => /^fqdn:(.*)/.exec(label)?.[1] ?? []);
+  const names = destinationName
+    ? [destinationName]
+    : query.peer.labels.flatMap((label) => /^fqdn:(.*)/.exec(label)?.[1] ?? []);
   const request = given && withHost(given, serverName ?? names[0]);
   if (filter.kind !== 'tls') {
     const asked = request ? answer(filter, request, secretOf) : answerName(filter, names);

@@ -26,9 +26,11 @@ import {
 } from '../../../policy/index.ts';
 import { withHostFilters } from '../firewall/edge.ts';
 import { toTracePort } from '../firewall/host-ports.ts';
+import { withStep } from '../firewall/steps.ts';
 import { type Trace, withReason } from '../result.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
 import { withAdvice } from './advice.ts';
+import { refusedLookup } from './lookup.ts';
 import {
   isAudited,
   isOnlyOn,
@@ -47,6 +49,8 @@ export interface HostQuery extends ParsedTrace {
   side?: 'egress' | 'ingress';
   /** Network of the destination address, if the destination is given as labels. */
   destinationNetwork?: string;
+  /** The DNS name that has resolved to the destination. */
+  destinationName?: string;
   /** If `side` is set: the address of the container on the other host. */
   peerAddress?: string;
   /** If `side` is set: the name of that container. A host with weir 0.3.0 does not send it. */
@@ -59,21 +63,22 @@ export interface HostQuery extends ParsedTrace {
  */
 export function traceHere(sources: TraceSources, request: HostQuery): Trace {
   const result = runTrace(sources, request);
-  if (result.verdict === 'denied') return traceAllowedAddress(sources, request, result) ?? result;
-  const results = resolvedParties(sources, request.destination).map(({ party }) =>
-    runTrace(sources, { ...request, destination: party }),
+  const refusal = refusedLookup(sources, request);
+  if (refusal !== undefined) return withStep(result, refusal);
+  if (result.verdict === 'denied') return traceAllowedAddress(sources, request) ?? result;
+  const results = resolvedParties(sources, request.destination).map(({ name, party }) =>
+    runTrace(sources, { ...request, destination: party, destinationName: name }),
   );
   return (
     results.find(({ verdict }) => verdict === 'denied') ?? traceAddressOverLimit(sources, request) ?? result
   );
 }
 
-/** Returns the trace of an address that the rules allow, for a DNS name that is not allowed, denied or blocked. */
-function traceAllowedAddress(sources: TraceSources, request: HostQuery, ofName: Trace): Trace | undefined {
-  if (ofName.matched.some(({ verdict, rule }) => verdict === 'deny' && rule > 0)) return undefined;
+/** Returns the trace of an address that the rules allow, for a DNS name that resolves but is not allowed. */
+function traceAllowedAddress(sources: TraceSources, request: HostQuery): Trace | undefined {
   for (const { name, address, party } of resolvedParties(sources, request.destination)) {
     if (sources.domainLists.blocker(name) !== undefined) return undefined;
-    const result = runTrace(sources, { ...request, destination: party });
+    const result = runTrace(sources, { ...request, destination: party, destinationName: name });
     if (result.verdict !== 'denied')
       return withReason(
         result,
@@ -121,6 +126,7 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
     dports: request.dports,
     ...(asked !== undefined && { request: asked }),
     ...(serverName !== undefined && { serverName }),
+    ...(request.destinationName !== undefined && { destinationName: request.destinationName }),
     secretOf: (name) => sources.secrets.get(name),
     proxyLimits: sources.requests.limits(),
     ...(destinationNetwork !== undefined && { destinationNetwork }),

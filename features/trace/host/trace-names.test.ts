@@ -13,25 +13,40 @@ const none = (): never[] => [];
 interface Extras {
   request?: api.TracedRequest | undefined;
   isBlocked?: boolean;
+  /** Whether the name leads to this host. */
+  isHost?: boolean;
+  audit?: boolean;
+  /** The destination, instead of the name. */
+  to?: api.TraceParty;
 }
 
-function traced(allowed: string, denied?: string, { request, isBlocked }: Extras = {}): api.TraceResult {
+function traced(
+  allowed: string,
+  denied?: string,
+  { request, isBlocked, isHost, audit = false, to }: Extras = {},
+): api.TraceResult {
   const labels = ['weir:network=app', `container:weir.egress=${allowed}`];
   if (denied !== undefined) labels.push(`weir:egress-deny=${denied}`);
   const compiled = compile(
     new DeclaredRules({ mode: 'on', checksServerNames: true, optionsOf: () => ({}) }).of(labels),
   );
   const sources = sketchOf<TraceSources>({
+    labelsOf: (identity) => [identity === 1 ? 'reserved:host' : 'reserved:world'],
     config: { policyLabels: 'on' },
     learnedNames: { list: () => [{ name: NAME, address: ADDRESS }], refused: none },
     hostFirewall: { policy: { isEnforced: false } },
     blockLists: { blockers: none },
     domainLists: { blocker: () => (isBlocked ? { list: 'ads', entry: NAME } : undefined) },
     datapath: {
-      ipcache: { sources: { host: [], floating: [], nodes: [], cluster: [] } },
+      ipcache: { sources: { host: isHost ? [ADDRESS] : [], floating: [], nodes: [], cluster: [] } },
       overlay: { list: () => new Map() },
-      endpoints: { list: none },
-      enforcement: { namesOf: () => [NAME], compiled, context: { mode: 'default', groupOf: () => 0 } },
+      audit,
+      endpoints: { list: none, hasAddress: () => false },
+      enforcement: {
+        namesOf: () => (isHost ? [] : [NAME, 'other.example']),
+        compiled,
+        context: { mode: 'default', groupOf: () => 0 },
+      },
       balancer: { frontends: none },
       ports: { list: none },
     },
@@ -41,7 +56,7 @@ function traced(allowed: string, denied?: string, { request, isBlocked }: Extras
   });
   return traceHere(sources, {
     source: { labels },
-    destination: { labels: [`fqdn:${NAME}`] },
+    destination: to ?? { labels: [`fqdn:${NAME}`] },
     dports: [{ port: 80, protocol: 'TCP' }],
     wantsAdvice: true,
     ...(request && { request }),
@@ -84,4 +99,30 @@ test('a rule for Kafka allows nothing of a denied name, with or without a reques
     assert.equal(verdict, 'denied');
     assert.match(reason, /weir.egress-deny/);
   }
+});
+
+test('an address with a denied name has a verdict only for a request, because it has another name too', () => {
+  const verdictOf = (request?: api.TracedRequest): string =>
+    traced('203.0.113.0/24:80', NAME, { to: { address: ADDRESS }, request }).verdict;
+  assert.deepEqual([undefined, { host: NAME }, { host: 'other.example' }].map(verdictOf), [
+    'redirected',
+    'denied',
+    'allowed',
+  ]);
+});
+
+test('a name that leads to the host is denied if the proxy or the lookup refuses it', () => {
+  const atHost = (denied: string, audit = false): api.TraceResult =>
+    traced('host', denied, { isHost: true, audit });
+  assert.equal(atHost(`${NAME}:443`).verdict, 'allowed');
+  assert.equal(atHost(`${NAME}:80`).verdict, 'denied');
+  assert.match(
+    atHost(NAME).reason,
+    /^api.example does not resolve: it matches "api.example" of weir.egress-deny/,
+  );
+  const { verdict, reason } = atHost(`${NAME}:22`);
+  assert.equal(verdict, 'denied');
+  assert.match(reason, /^api.example does not resolve, because "api.example:22" .* its address 203.0.113.7/);
+  assert.notEqual(atHost(`${NAME}:22`, true).verdict, 'denied');
+  assert.equal(traced(`${NAME}:80`, `${NAME}:22`).verdict, 'redirected');
 });

@@ -1,0 +1,31 @@
+/** Finds out whether `weir.egress-deny` keeps the source of a trace from resolving the destination's name. */
+import type { api } from '../../../base/core/index.ts';
+import { FIRST_ENDPOINT_IDENTITY } from '../../../base/identity/index.ts';
+import { endpointViews } from '../../../network/index.ts';
+import { nameDenials } from '../../../policy/index.ts';
+import { isNameless } from '../../names/index.ts';
+import type { Step } from '../firewall/steps.ts';
+import type { TraceSources } from '../sources.ts';
+import { isAudited, labelsOfParty, resolvedParties } from './party.ts';
+
+/** Returns a denying step if the source does not get the known addresses of the name. */
+export function refusedLookup(sources: TraceSources, request: api.TraceRequest): Step | undefined {
+  const resolved = resolvedParties(sources, request.destination);
+  const name = resolved[0]?.name;
+  if (name === undefined) return undefined;
+  const endpoints = endpointViews(sources);
+  if (isAudited(sources, request.source, endpoints)) return undefined;
+  const { compiled, context } = sources.datapath.enforcement;
+  // Rules select by labels, so any number of a container will do.
+  const subject = { id: FIRST_ENDPOINT_IDENTITY, labels: labelsOfParty(sources, request.source, endpoints) };
+  const entryOf = (rule: number): string =>
+    `"${compiled.rules[rule - 1]?.rule.denies?.site.text}" of weir.egress-deny`;
+  const whole = nameDenials(compiled, subject, context)(name);
+  if (whole !== 0)
+    return { verdict: 'denied', reason: `${name} does not resolve: it matches ${entryOf(whole)}` };
+  const ofPort = nameDenials(compiled, subject, context, 'needsAddress')(name);
+  const own = ofPort !== 0 && resolved.find(({ address }) => isNameless(sources.datapath, address));
+  if (!own) return undefined;
+  const reason = `${name} does not resolve, because ${entryOf(ofPort)} cannot apply to its address ${own.address}: deny the host or the container instead, as in host:PORT`;
+  return { verdict: 'denied', reason };
+}
