@@ -35,7 +35,7 @@ export interface TraceQuery {
   /** A request to trace on these ports, which must then be TCP ports. */
   request?: Request;
   /** The DNS name by which the client knows a host or a container. Only other addresses have names in their labels. */
-  destinationName?: string;
+  destinationName?: string | undefined;
   /** The SNI of the TLS around an HTTP request. Default: the name of the destination, or else the request's host. */
   serverName?: string;
   /** Looks up a secret. Default: there are no secrets. */

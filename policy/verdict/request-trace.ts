@@ -99,9 +99,7 @@ function decideByRules(
   { request: given, destinationName, serverName, secretOf = () => undefined }: TraceQuery,
   client: RequestDecision | undefined,
 ): RequestDecision | undefined {
-  const names = destinationName
-    ? [destinationName]
-    : query.peer.labels.flatMap((label) => /^fqdn:(.*)/.exec(label)?.[1] ?? []);
+  const names = namesOfPeer(query, destinationName);
   const request = given && withHost(given, serverName ?? names[0]);
   if (filter.kind !== 'tls') {
     const asked = request ? answer(filter, request, secretOf) : answerName(filter, names);
@@ -110,6 +108,11 @@ function decideByRules(
   if (request?.kind === 'kafka' || (request?.kind === 'http' && sendsPlainHttp(client)))
     return withoutTls(filter, request);
   return decideTls(filter, request, { names, serverName, secretOf });
+}
+
+/** Returns the DNS names by which the client may know the peer of a connection. */
+function namesOfPeer({ peer }: Query, known: string | undefined): string[] {
+  return known ? [known] : peer.labels.flatMap((label) => /^fqdn:(.*)/.exec(label)?.[1] ?? []);
 }
 
 /** Returns the denial of the destination's name if no request for it can pass. Else only a request has a verdict. */

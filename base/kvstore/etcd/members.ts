@@ -83,18 +83,21 @@ export class Members {
       if (result instanceof Object && 'header' in result) this.#measure(url, monotonicClock.now() - now);
       return result;
     } catch (error) {
-      // A distant member may never answer within the timeout for a LAN, so its connection has to show the distance.
-      const connectMs = this.#durations.has(url) ? undefined : connectMsOf(error);
-      if (connectMs !== undefined) this.#measure(url, connectMs / CONNECT_ROUND_TRIPS);
-      if (isRecoverableError(error as Error) || isFromLearner(error)) {
-        if (monotonicClock.now() - this.connection >= distantTimeout(CONNECT_MS, this.roundTripMs))
-          this.connection = monotonicClock.now();
-        // The nearest member always gets the shortest pause.
-        pause.failures = url === this.#nearest ? 1 : pause.failures + 1;
-        pause.until = monotonicClock.now() + backoffMs(pause.failures, MIN_PAUSE_MS, MAX_PAUSE_MS);
-      }
+      if (isRecoverableError(error as Error) || isFromLearner(error)) this.#onFailure(url, pause, error);
       throw error;
     }
+  }
+
+  /** Pauses a member that has given no answer, and replaces a connection that has had its time. */
+  #onFailure(url: string, pause: Pause, error: unknown): void {
+    // A distant member may never answer within the timeout for a LAN, so its connection has to show the distance.
+    const connectMs = this.#durations.has(url) ? undefined : connectMsOf(error);
+    if (connectMs !== undefined) this.#measure(url, connectMs / CONNECT_ROUND_TRIPS);
+    const now = monotonicClock.now();
+    if (now - this.connection >= distantTimeout(CONNECT_MS, this.roundTripMs)) this.connection = now;
+    // The nearest member always gets the shortest pause.
+    pause.failures = url === this.#nearest ? 1 : pause.failures + 1;
+    pause.until = now + backoffMs(pause.failures, MIN_PAUSE_MS, MAX_PAUSE_MS);
   }
 
   /** Returns undefined unless the URL is that of a present member. */

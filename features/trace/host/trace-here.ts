@@ -126,7 +126,7 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
     dports: request.dports,
     ...(asked !== undefined && { request: asked }),
     ...(serverName !== undefined && { serverName }),
-    ...(request.destinationName !== undefined && { destinationName: request.destinationName }),
+    destinationName: request.destinationName,
     secretOf: (name) => sources.secrets.get(name),
     proxyLimits: sources.requests.limits(),
     ...(destinationNetwork !== undefined && { destinationNetwork }),
