@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import {
+  GRPCDeadlineExceededError,
   GRPCFailedPreconditionError,
   GRPCInvalidArgumentError,
   GRPCUnavailableError,
@@ -148,4 +149,15 @@ test('the round trip is that of the slowest member in use, whatever a stream or 
   assert.equal(clientOptions({ urls: [] }, members).grpcOptions?.['grpc.keepalive_timeout_ms'], 8_000);
   await answer('near', 3);
   assert.equal(members.roundTripMs, 2);
+});
+
+test('a slow connection shows the distance of a member only until it has one', async (t) => {
+  const slow = (seconds: string): Error =>
+    new GRPCDeadlineExceededError(`Deadline exceeded after 3.000s,LB pick: ${seconds}s`);
+  const [clock, members] = [stoppedClock(t), new Members(['a'], 'a')];
+  await failAt(members, 'a', slow('2.400'));
+  clock.ms += 60_000;
+  await failAt(members, 'a', slow('0.003'));
+  clock.ms += 60_000;
+  assert.equal(members.roundTripMs, 800);
 });

@@ -81,7 +81,15 @@ test('a full database refuses writes until its history is deleted, and then is s
 
 test('new clients read from a member that is too distant to connect and answer in the time for a LAN', async (t) => {
   const { server, members, store } = await start(t);
+  const open = (): Promise<EtcdMembership> => openEtcdMembership({ urls: [server.url] });
+  const [second, third] = [await open(), await open()];
+  t.after(() => [second, third].map((each) => each.close()));
   server.roundTripMs = 1_600;
-  const [listed, entry] = await Promise.all([members.list(), store.get('missing')]);
-  assert.deepEqual([listed.map(({ name }) => name), entry], [['default'], undefined]);
+  const [listed, ...others] = await Promise.all([
+    members.list(),
+    store.get('missing'),
+    second.alarms().then(({ names }) => names),
+    third.copy('/missing/'),
+  ]);
+  assert.deepEqual([listed.map(({ name }) => name), ...others], [['default'], undefined, [], []]);
 });

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { type api, HostError, monotonicClock, silentLog, UserError } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
+// past the index: the command opens etcd itself.
+import { EtcdStore } from '../../../base/kvstore/etcd/etcd-store.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
 // past the index: only the cluster's own code creates an authority.
 import { createAuthority } from '../../../cluster/certificates/authority.ts';
@@ -155,6 +157,25 @@ test('a failed join advises opening a port only if etcd has never answered', asy
   context.mock.method(monotonicClock, 'now', () => (now += 10_000));
   shared.get = () => Promise.reject(new Error('no answer'));
   await assert.rejects(join(), { hint: /must reach https:..etcd.invalid:2379: open the TCP port/ });
+});
+
+test('a host that is far from etcd repeats a failed request for longer', async (context) => {
+  const { shared, steps, join } = newcomer(context);
+  let [now, roundTripMs] = [0, 0];
+  context.mock.method(monotonicClock, 'now', () => now);
+  context.mock.getter(EtcdStore.prototype, 'roundTripMs', () => roundTripMs);
+  const { get } = shared;
+  // The first request after the checks fails after six seconds.
+  shared.get = async (key) => {
+    if (steps.at(-1) !== 'check data') return get(key);
+    steps.push('failure');
+    now += 6000;
+    throw new Error('no answer');
+  };
+  await assert.rejects(join(), { code: 'CLUSTER_UNREACHABLE' });
+  roundTripMs = 600;
+  await join();
+  assert.equal(steps.at(-1), 'enter');
 });
 
 test('a temporary host says so when it refuses a join with another time', async () => {

@@ -47,6 +47,12 @@ test('the agent answers questions for addresses that it chooses, and reports the
   assert.deepEqual([await outcome(undefined), await outcome(() => undefined)], [[false], [false]]);
 });
 
+test('an address that the agent has chosen does not reach the client if the rules withhold it', async () => {
+  const rules = { ...ALLOWED, ownAddresses: async () => ['10.0.0.1'], withholds: () => true };
+  const response = await new Promise<Buffer>((resolve) => void answerItself(QUERY, rules, true, resolve));
+  assert.equal(describeResponse(response), 'api.example NXDOMAIN');
+});
+
 test('a response with addresses waits for the proxy, and one without does not', async () => {
   const delivered: string[] = [];
   let load = (): void => {};
