@@ -7,7 +7,7 @@
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { UserError } from '../base/core/index.ts';
-import type { Container, EndpointFacts, Runtime } from '../network/endpoint/index.ts';
+import type { Container, EndpointFacts, PrivateNames, Runtime } from '../network/endpoint/index.ts';
 import type { DockerClient } from './client/docker-client.ts';
 import { withinMs } from './client/time-limit.ts';
 import type { DockerFiles } from './files/index.ts';
@@ -20,7 +20,7 @@ const BUSY_MS = 5_000;
 export interface DockerRuntimeOptions {
   docker: Pick<DockerClient, 'identify' | 'isWatching'>;
   /** Docker's files. Without them, only the API is used. */
-  files?: Pick<DockerFiles, 'aliasesOf' | 'containerIn' | 'dnsServers'>;
+  files?: Pick<DockerFiles, 'aliasesOf' | 'containerIn' | 'dnsServers' | 'privateNamesOf'>;
   /** The folder in which the agent sees Docker's network namespaces. */
   namespaces: string;
   /** Timeout for Docker's API in milliseconds while dockerd starts. Default: 200. */
@@ -63,6 +63,10 @@ export class DockerRuntime implements Runtime {
 
   aliasesOf(containerId: string, network: { id: string; name: string }): string[] | undefined {
     return this.#options.files?.aliasesOf(containerId, network);
+  }
+
+  privateNamesOf(containerId: string): PrivateNames {
+    return this.#options.files?.privateNamesOf(containerId) ?? { links: [], hosts: [] };
   }
 
   searchDomainsOf(containerId: string): readonly string[] {

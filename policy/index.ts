@@ -216,6 +216,7 @@ export {
   denyLabels,
   holdsAtHosts,
   ineffectiveDenials,
+  missedHosts,
   narrowDenials,
   WEB_PORTS,
 } from './declared/egress-deny.ts';

@@ -27,6 +27,7 @@ export {
   type Numbers,
 } from './identity-allocator.ts';
 export {
+  ALIAS_LABEL,
   CLUSTER_LABEL,
   labelledCluster,
   type Label,

@@ -5,7 +5,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import type { WantedPort } from '../../network/endpoint/index.ts';
+import type { PrivateNames, WantedPort } from '../../network/endpoint/index.ts';
 import { type ProxyVariable, findProxyVariables } from '../../policy/index.ts';
 
 export interface ContainerFile {
@@ -103,6 +103,10 @@ export interface Privileges {
 
 interface HostConfig extends Privileges {
   Dns?: string[] | null;
+  /** "NAME:ADDRESS". */
+  ExtraHosts?: string[] | null;
+  /** The links on the default bridge, as "/NAME:/CONTAINER/ALIAS". */
+  Links?: string[] | null;
   RestartPolicy?: { Name?: string };
   VolumesFrom?: string[] | null;
   PortBindings?: Record<string, { HostPort?: string }[] | null> | null;
@@ -155,6 +159,19 @@ export function readDnsServers(folder: string, id: string): string[] {
   return readHostConfig(folder, id).Dns ?? [];
 }
 
+/** Returns the names from a container's `--link` and `--add-host`. Throws as `readContainerFile`. */
+export function readPrivateNames(folder: string, id: string): PrivateNames {
+  const config = readHostConfig(folder, id);
+  const networks = [...readContainerFile(folder, id).networks.values()];
+  return {
+    links: [...parseLinks(config), ...networks.flatMap(({ links }) => links)],
+    hosts: (config.ExtraHosts ?? []).map((text) => {
+      const [name = '', ...address] = text.split(':');
+      return { name, address: address.join(':') };
+    }),
+  };
+}
+
 /** Returns the ports of a container's `-p` and `-P`. `hostPort` is 0 if any free port may be chosen. */
 export function readPorts(folder: string, { id, exposed }: ContainerFile): WantedPort[] {
   const { PortBindings, PublishAllPorts } = readHostConfig(folder, id);
@@ -189,7 +206,7 @@ function parseInterfaceName(content: NetworkContent | null): string {
   return content?.DriverOpts?.['com.docker.network.endpoint.ifname'] ?? '';
 }
 
-function parseLinks(content: NetworkContent | null): ContainerNetwork['links'] {
+function parseLinks(content: Pick<NetworkContent, 'Links'> | null): ContainerNetwork['links'] {
   return (content?.Links ?? []).map((link) => {
     const [target = '', alias = target] = link.split(':').map((name) => basename(name));
     return { target, alias };

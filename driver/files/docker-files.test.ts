@@ -218,3 +218,21 @@ test('knows the DNS names that Docker resolves for a container', (context) => {
   const known = ['db', 'task', 'unknown'].map((name) => files.knowsAllNames(idOf(name)));
   assert.deepEqual(known, [true, false, false]);
 });
+
+test('the private names of a container are those of --link and --add-host', (context) => {
+  const folder = docker(context);
+  folder.container('client', { networks: { app: { Links: ['web:git.example'] } } });
+  folder.write(`containers/${idOf('client')}/hostconfig.json`, {
+    Links: ['/db:/client/db.example'],
+    ExtraHosts: ['six.example:fd00::5'],
+  });
+  const files = filesIn(() => folder);
+  assert.deepEqual(files.privateNamesOf(idOf('client')), {
+    links: [
+      { target: 'db', alias: 'db.example' },
+      { target: 'web', alias: 'git.example' },
+    ],
+    hosts: [{ name: 'six.example', address: 'fd00::5' }],
+  });
+  assert.equal(files.privateNamesOf(idOf('none')), undefined);
+});

@@ -10,7 +10,7 @@
 import { closeSync, existsSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { HostError, monotonicClock } from '../../base/core/index.ts';
-import type { Container, WantedPort } from '../../network/endpoint/index.ts';
+import type { Container, PrivateNames, WantedPort } from '../../network/endpoint/index.ts';
 import { isPolicyKey, type ProxyVariable } from '../../policy/index.ts';
 import { NO_NETWORKS } from '../client/docker-client.ts';
 import type { OwnLabels } from '../labels/own-labels.ts';
@@ -21,6 +21,7 @@ import {
   readContainerFile,
   readHostConfig,
   readPorts,
+  readPrivateNames,
 } from './container-file.ts';
 import { ContainerList } from './container-list.ts';
 import { DnsServers } from './dns-servers.ts';
@@ -77,6 +78,15 @@ export class DockerFiles {
           (alias) => !['', containerId.slice(0, 12)].includes(alias),
         )
       );
+    } catch {
+      return undefined;
+    }
+  }
+
+  privateNamesOf(containerId: string): PrivateNames | undefined {
+    const folder = this.#options.folder()?.path;
+    try {
+      return folder === undefined ? undefined : readPrivateNames(folder, containerId);
     } catch {
       return undefined;
     }

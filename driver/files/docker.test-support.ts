@@ -10,6 +10,7 @@ interface NetworkOptions {
   IPAMConfig?: { IPv4Address: string };
   IPAddress?: string;
   Aliases?: string[];
+  Links?: string[];
 }
 
 interface ContainerOptions {

@@ -20,6 +20,8 @@ export interface ParsedTrace extends api.TraceRequest {
   dports: api.TracePort[];
   /** All backends, if the destination is a service with several. `destination` is then the first of them. */
   backends?: api.TraceParty[];
+  /** The DNS name that has resolved to the destination. */
+  destinationName?: string;
   /** Set if the connection comes through a published port. The caller then applies the host firewall to that port. */
   isPublished?: boolean;
   /** With `isPublished`: the host that has that port. */
@@ -95,6 +97,7 @@ export interface TraceSources extends EndpointSources, EdgeSources {
     | 'ports'
     | 'uplinks'
   >;
+  endpoints: EndpointSources['endpoints'] & Pick<Endpoints, 'aliases'>;
   learnedNames: Pick<LearnedNames, 'list' | 'refused'>;
   secrets: { get: SecretLookup };
   requests: { limits(): ProxyLimits };

@@ -144,4 +144,14 @@ export interface Runtime {
   searchDomainsOf(containerId: string): readonly string[];
   /** Returns the other DNS names of a container on a network; undefined if they are not known yet. */
   aliasesOf(containerId: string, network: { id: string; name: string }): string[] | undefined;
+  /** Returns the names that only this container resolves. A runtime without such names leaves it out. */
+  privateNamesOf?: ((containerId: string) => PrivateNames) | undefined;
+}
+
+/** The names that a container's own options give to others. */
+export interface PrivateNames {
+  /** From `--link`. `target` is the name or an alias of a container. */
+  links: { target: string; alias: string }[];
+  /** From `--add-host`. `address` can be `host-gateway`. */
+  hosts: { name: string; address: string }[];
 }

@@ -14,6 +14,7 @@
  */
 import { BugError, KeyedLock, Listeners, type Log, UserError } from '../../base/core/index.ts';
 import type { Attachment } from '../datapath/index.ts';
+import { type AliasOptions, ContainerAliases } from './container-aliases.ts';
 import { ContainerFinder } from './container-finder.ts';
 import { ContainerRoutes, type FamilyRouting } from './container-routes.ts';
 import type {
@@ -50,7 +51,7 @@ import { allFinished, Steps } from './steps.ts';
 import { EndpointTable } from './table.ts';
 
 export interface EndpointsOptions extends Pick<SandboxOptions, 'allowIn' | 'addressLabels' | 'guestLabels'> {
-  runtime: Pick<Runtime, 'containerIn' | 'identify'>;
+  runtime: Pick<Runtime, 'containerIn' | 'identify'> & AliasOptions['runtime'];
   log: Log;
   records: Records;
   networks: Networks;
@@ -67,6 +68,7 @@ export interface EndpointsOptions extends Pick<SandboxOptions, 'allowIn' | 'addr
   membership?: Membership;
   /** Whether the name of a container is part of its identity. Default: never. */
   hasName?: (name: string) => boolean;
+  aliasLabels?: AliasOptions['aliasLabels'];
   /** Called for each address when its container is known. */
   onOwner?: (address: string, container: { id: string; name: string }) => void;
 }
@@ -84,6 +86,7 @@ export class Endpoints {
   readonly onContainer = new Listeners<[Pick<Endpoint, 'networkId' | 'runtime'>, containerId: string]>();
   /** Called when `retryRoutes` has work. */
   readonly onRoutesDue: Listeners;
+  readonly aliases: ContainerAliases;
   readonly #options: EndpointsOptions;
   readonly #table: EndpointTable;
   readonly #sandboxes: Sandboxes;
@@ -99,7 +102,8 @@ export class Endpoints {
   constructor(options: EndpointsOptions) {
     this.#options = options;
     this.#table = new EndpointTable(options);
-    this.#sandboxes = new Sandboxes(options, this.#table);
+    this.aliases = new ContainerAliases(options, this.#table, (sandbox) => this.#updateOwners(sandbox));
+    this.#sandboxes = new Sandboxes(options, this.#table, this.aliases);
     this.#routes = new ContainerRoutes(options);
     this.onRoutesDue = this.#routes.onDue;
     this.#finder = new ContainerFinder(options, this.#table, (id, name) => this.setNetworkName(id, name));
@@ -197,6 +201,7 @@ export class Endpoints {
         `restore endpoint ${endpoint.key}`,
         async () => {
           this.#reportOwner(endpoint);
+          this.aliases.notePrivateNames(endpoint);
           await this.#attach(endpoint);
           await this.#options.datapath.restorePorts(endpoint.key, endpoint.ports);
           if (endpoint.state === 'joined') await this.#services.join(endpoint);
@@ -284,10 +289,10 @@ export class Endpoints {
    * because only then does the name become part of the identity.
    */
   async updateNames(names: readonly string[]): Promise<void> {
-    const named = this.#table
-      .all()
-      .filter(({ container }) => onDemandIdentityNames(container).some((name) => names.includes(name)));
-    for (const sandbox of listSandboxes(named)) await this.#updateOwners(sandbox);
+    const isNamed = (endpoint: Endpoint): boolean =>
+      onDemandIdentityNames(endpoint.container).some((name) => names.includes(name)) ||
+      this.aliases.labelsOf(endpoint, names).length > 0;
+    for (const sandbox of listSandboxes(this.#table.all().filter(isNamed))) await this.#updateOwners(sandbox);
   }
 
   /** Updates the identity of a container after a change of `allowIn`, `addressLabels` or `guestLabels`. */
@@ -440,6 +445,7 @@ export class Endpoints {
             this.#table.persist(endpoint),
           ]);
         });
+        await this.aliases.followLinks(endpoint);
       },
       () => this.#undoJoin(endpoint, sandbox),
     );
@@ -492,6 +498,7 @@ export class Endpoints {
       [endpoint],
     );
     await this.#updateOwners(endpoint.sandbox);
+    await this.aliases.followLinks(endpoint);
     await this.#updateRoutes(endpoint.sandbox);
     await this.#table.persist(endpoint);
   }

@@ -185,8 +185,14 @@ export class FakeRouting implements SandboxRouting {
 /** A runtime that knows the endpoints that the test adds. While `isSilent`, requests fail as after a timeout. */
 export class FakeRuntime {
   readonly facts = new Map<string, EndpointFacts>();
+  /** The aliases by "CONTAINER-ID NETWORK". */
+  readonly aliases = new Map<string, string[]>();
   isSilent = false;
   requests = 0;
+
+  aliasesOf(containerId: string, { name }: { name: string }): string[] | undefined {
+    return this.aliases.get(`${containerId} ${name}`);
+  }
 
   containerIn(): Promise<undefined> {
     return Promise.resolve(undefined);

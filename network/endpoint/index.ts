@@ -15,6 +15,7 @@ export type {
   Membership,
   NetworkSpec,
   PodFacts,
+  PrivateNames,
   Records,
   Runtime,
 } from './contract.ts';

@@ -18,6 +18,7 @@ import {
   secretLabels,
 } from '../../policy/index.ts';
 import type { Owner } from '../datapath/index.ts';
+import type { ContainerAliases } from './container-aliases.ts';
 import type { Container, EndpointDatapath, IdentitySource, LabelFilter } from './contract.ts';
 import { type Endpoint, endpointAddresses, isOnWeirNetwork } from './endpoint.ts';
 import type { Network, Networks } from './networks.ts';
@@ -55,10 +56,16 @@ const INIT = { id: RESERVED.init, labels: ['reserved:init'] };
 export class Sandboxes {
   readonly #options: SandboxOptions;
   readonly #table: Pick<EndpointTable, 'setContainer'>;
+  readonly #aliases: ContainerAliases;
 
-  constructor(options: SandboxOptions, table: Pick<EndpointTable, 'setContainer'>) {
+  constructor(
+    options: SandboxOptions,
+    table: Pick<EndpointTable, 'setContainer'>,
+    aliases: ContainerAliases,
+  ) {
     this.#options = options;
     this.#table = table;
+    this.#aliases = aliases;
   }
 
   /**
@@ -99,7 +106,11 @@ export class Sandboxes {
     if (container === undefined || names.length < networks.length) return undefined;
     for (const member of members)
       if (member.container === undefined) this.#table.setContainer(member, container);
-    return [...this.#labelsOfContainer(container), ...new Set(names.map(networkLabel))];
+    const ofMembers = [
+      ...names.map(networkLabel),
+      ...members.flatMap((each) => this.#aliases.labelsOf(each)),
+    ];
+    return [...this.#labelsOfContainer(container), ...new Set(ofMembers)];
   }
 
   #labelsOfContainer(container: Container): string[] {

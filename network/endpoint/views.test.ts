@@ -74,7 +74,8 @@ test('listeners learn of a Join after which the container or the name of its net
 test('a container that the runtime finds by its sandbox is not requested, unless the network has no name', async () => {
   const requested: string[] = [];
   const container = containerOf('web');
-  const runtime: Pick<Runtime, 'containerIn' | 'identify'> = {
+  const runtime: Pick<Runtime, 'aliasesOf' | 'containerIn' | 'identify'> = {
+    aliasesOf: () => [],
     containerIn: async () => container,
     identify: async (networkId) => (requested.push(networkId), { networkName: 'new', container }),
   };
@@ -90,7 +91,11 @@ test('a container that the runtime finds by its sandbox is not requested, unless
 
 test('a container does not start if its labels can never be read, but does after other errors', async () => {
   const start = async (reason: Error): Promise<unknown> => {
-    const runtime = { containerIn: async () => undefined, identify: () => Promise.reject(reason) };
+    const runtime = {
+      aliasesOf: () => [],
+      containerIn: async () => undefined,
+      identify: () => Promise.reject(reason),
+    };
     const host = await appHost({}, undefined, { runtime });
     await host.run('e', 'n-app', '10.210.0.2', '/ns/web');
     return host.endpoints.list()[0]?.state;

@@ -6,6 +6,7 @@
 import {
   BugError,
   type Comparison,
+  type Listeners,
   monotonicClock,
   type Subsystem,
   type Supervisor,
@@ -83,6 +84,7 @@ export const endpointsSubsystem = defineSubsystem({
         wrapped(policyLabels.before(withoutTasks(services)), extensions.memberships),
       ),
       hasName: (name) => policyLabels.hasName(name),
+      aliasLabels: () => policyLabels.aliasLabels,
       allowIn: (sandbox) => extensions.allowIn.value?.(sandbox),
       addressLabels: (labels, addresses) =>
         extensions.addressLabels.flatMap((find) => find(labels, addresses)),
@@ -99,20 +101,27 @@ export const endpointsSubsystem = defineSubsystem({
       status: { endpoints: () => endpointsStatus(endpoints) },
       comparisons: compareMaps(datapath),
       restore: () => datapath.restoreEndpoints(() => endpoints.restore()),
-      ...retryingRoutes(endpoints, inputs.supervisor),
+      ...retrying(endpoints, inputs.supervisor),
     };
   },
 });
 
-/** Returns the steps of a task that runs only while a container lacks routes. */
-function retryingRoutes(endpoints: Endpoints, supervisor: Supervisor): Pick<Subsystem, 'serve' | 'close'> {
-  let task: Task | undefined;
-  endpoints.onRoutesDue.add(() => task?.wake());
-  const run = async (): Promise<number | undefined> =>
-    (await endpoints.retryRoutes()) ? undefined : RETRY_ROUTES_MS;
+/** Returns the steps of two tasks, which run only while a container lacks its routes or its aliases. */
+function retrying(endpoints: Endpoints, supervisor: Supervisor): Pick<Subsystem, 'serve' | 'close'> {
+  const tasks: Task[] = [];
+  const start = (name: string, onDue: Listeners, run: () => Promise<number | undefined>): void => {
+    const task = supervisor.start({ name, run });
+    onDue.add(() => task.wake());
+    tasks.push(task);
+  };
   return {
-    serve: () => void (task = supervisor.start({ name: 'update the routes of containers', run })),
-    close: () => task?.stop(),
+    serve: () => {
+      start('update the routes of containers', endpoints.onRoutesDue, async () =>
+        (await endpoints.retryRoutes()) ? undefined : RETRY_ROUTES_MS,
+      );
+      start('read the aliases of containers', endpoints.aliases.onDue, () => endpoints.aliases.retry());
+    },
+    close: async () => void (await Promise.all(tasks.map((task) => task.stop()))),
   };
 }
 

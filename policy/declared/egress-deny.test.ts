@@ -4,10 +4,19 @@ import { RESERVED } from '../../base/identity/index.ts';
 import type { PortSpec, Rule } from '../rule.ts';
 import { decideRequest } from '../requests/match.ts';
 import { otherProtocolRule, passthroughFilter } from '../requests/server-name.ts';
+import { containerNamesIn } from '../report/rule-report.ts';
 import { Container } from '../resolve/container.test-support.ts';
+import { decide } from '../resolve/decide.ts';
 import { decideFilter } from '../resolve/request-entry.ts';
 import { checkPolicyLabels, doubtsAbout } from './declared-rules.ts';
-import { checkDenials, denyLabels, denyRules, holdsAtHosts, narrowDenials } from './egress-deny.ts';
+import {
+  checkDenials,
+  denyLabels,
+  denyRules,
+  holdsAtHosts,
+  missedHosts,
+  narrowDenials,
+} from './egress-deny.ts';
 import { assertRefusals } from './refusal.test-support.ts';
 import { parseOperations } from './request-text.ts';
 
@@ -362,4 +371,50 @@ test('a narrow denial is doubted beside `all` as beside `world`', () => {
 
 test('a rule that denies no request does not hold at hosts', () => {
   assert.equal(holdsAtHosts({ endpointSelector: {} }), false);
+});
+
+test('a container with a denied alias is denied like an address of the name', () => {
+  const denied = (entry: string, alias: string): string => {
+    const peer = { id: 300, labels: [`weir:alias=${alias}`, 'weir:network=front'] };
+    const { entries } = new Container([`weir:egress-deny=${entry}`]).resolve(peer);
+    const isDenied = (target: string): boolean => {
+      const [port, protocol = 6] = target.split('/').map(Number);
+      const query = { direction: 'egress', peer, sameNetwork: true, protocol, port: port! } as const;
+      return decide(entries, query).verdict === 'deny';
+    };
+    return ['22', '23', '443', '443/17'].filter(isDenied).join(' ');
+  };
+  assert.equal(denied('a.io:22', 'a.io'), '22');
+  assert.equal(denied('a.io:22', 'b.io'), '');
+  assert.equal(denied('.io:22', '**.io'), '22');
+  assert.equal(denied('a.io', 'a.io'), '22 23 443/17', 'the proxy decides on TCP port 443');
+  assert.equal(denied('a.io:443 PUT', 'a.io'), '443/17');
+  assert.equal(denied('*:22', '**.**'), '', '* is only for public sites');
+});
+
+test('a denied request leaves the other sites of a container with that alias open on port 80', () => {
+  const server = { id: 300, labels: ['weir:alias=a.io', 'weir:network=front'] };
+  const anyHost = (port: number): boolean => {
+    const { requests } = new Container([`weir:egress-deny=a.io:${port} /a tool x`]).resolve(server);
+    return requests.some(({ peer, near }) => peer === server.id && near?.denied?.[0]?.match.anyHost);
+  };
+  assert.deepEqual([80, 3000].map(anyHost), [false, true]);
+});
+
+test('identities need the denied names, also those of weir protect, but not those that concern no container', () => {
+  const namesOf = (entry: string): string[] => containerNamesIn(denyRules(entry, undefined));
+  assert.deepEqual(namesOf('.a.io:22'), ['a.io', 'weir:alias=a.io', 'weir:alias=**.a.io']);
+  assert.deepEqual(namesOf('*:22, host:80 DELETE, 10.0.0.0/8'), []);
+  const labels = ['weir:protect=shop', 'weir:egress-deny=a.io:22/tcp'];
+  assert.deepEqual(containerNamesIn([{ labels, endpointSelector: {} }]), ['a.io', 'weir:alias=a.io']);
+});
+
+test('a denied name with a fixed address gets a warning, unless the proxy or another entry denies it', () => {
+  const warnings = (text: string, address = '10.0.0.5'): string[] =>
+    missedHosts(text, [{ name: 'Git.a.io', address }]);
+  assert.match(warnings('.a.io').join(), /^weir.egress-deny ".a.io" misses Git.a.io, .*also deny 10.0.0.5 /);
+  assert.match(warnings('git.a.io:22', 'fd00::5').join(), /also deny \[fd00::5\] /);
+  for (const text of ['git.a.io:443', 'b.io', '*', '.a.io, 10.0.0.5:22', '.a.io, 10.0.0.5', '.a.io, host:22'])
+    assert.deepEqual(warnings(text), [], text);
+  for (const address of ['0.0.0.0', '127.0.0.1', '::1']) assert.deepEqual(warnings('.a.io', address), []);
 });

@@ -9,6 +9,7 @@
  * as in `.example.com`, stands for that name and all names below it.
  */
 import { type LabelKey, UserError } from '../../base/core/index.ts';
+import { ALIAS_LABEL } from '../../base/identity/index.ts';
 import { HTTP, HTTPS, sharesTcpPort, withoutPort } from '../parse/ports.ts';
 import { hasRequest } from '../requests/denials.ts';
 import { HOUSEKEEPING, type Operations, withoutValue } from '../requests/operations.ts';
@@ -47,6 +48,8 @@ const EVERY_PORT = (['TCP', 'UDP', 'SCTP'] as const).map((protocol) => ({ port: 
 const GIT_SUFFIX = /(?:\\?\/)?\\?\.git(?=$|[/|)$])/g;
 const AFTER_REPOSITORY =
   /(?:\\?\/(?:git-\w+-pack|info\/refs|\.[*+])?)?(?<!\\)\$?$|\\?\/git-receive-pack(?=[|)])/g;
+/** Matches loopback and unspecified addresses, which lead to the container itself. */
+const OWN_ADDRESS = /^(127\.|0\.0\.0\.0$|::1?$)/;
 
 type Labels = Readonly<Record<string, string>>;
 type Denial = Pick<Rule, 'egressDeny' | 'denies'>;
@@ -233,6 +236,16 @@ export function isForPublicServers({ denies, unwantedBy }: Rule): boolean {
 }
 
 /**
+ * Returns the selector for the containers that have a rule's denied name, as by a network alias. They count as addresses of
+ * the name. Docker answers for them itself, so no DNS answer would show them.
+ */
+export function aliasSelectors(rule: Rule): LabelSelector[] {
+  const site = rule.denies?.site;
+  if (site === undefined || site.isHost || isForPublicServers(rule)) return [];
+  return [{ matchLabels: { [ALIAS_LABEL]: site.name } }];
+}
+
+/**
  * Whether a rule denies its requests at this host and the cluster's other hosts, whatever name the client sends. A name may
  * lead there, but their addresses never get the identity of a name.
  */
@@ -317,5 +330,30 @@ export function narrowDenials(text: string, allowed: readonly string[]): string[
     return open === undefined
       ? []
       : `denying ${entry} leaves ${open} open: write ${whole} for the whole domain`;
+  });
+}
+
+/**
+ * Returns a warning for each name of `--add-host` that an entry denies on other ports than the web ports. weir sees no
+ * lookup of such a name, so the entry misses its address. There is none if another entry has that address or the host.
+ */
+export function missedHosts(text: string, hosts: readonly { name: string; address: string }[]): string[] {
+  const entries = denyEntries(text);
+  const denials = entries
+    .flatMap((entry) => denyRules(entry, undefined))
+    .flatMap(({ denies }) => denies ?? []);
+  const isDenied = (peer: string): boolean =>
+    entries.some((entry) => entry === peer || entry.startsWith(`${peer}:`));
+  return hosts.flatMap(({ name, address }) => {
+    const peer = address === 'host-gateway' ? 'host' : address.replace(/^(.*:.*)$/, '[$1]');
+    if (OWN_ADDRESS.test(address) || isDenied(peer) || isDenied('host')) return [];
+    const denial = denials.find(
+      ({ site, isWhole, needsAddress }) =>
+        (isWhole || needsAddress) && site.name !== PUBLIC_NAMES && selectsName(site.name, name.toLowerCase()),
+    );
+    const others = peer === 'host' ? 'host' : `${peer} (or host, if it is this host's)`;
+    return denial
+      ? `${DENY_KEY} "${denial.site.text}" misses ${name}, which has a fixed address (--add-host): also deny ${others}`
+      : [];
   });
 }

@@ -4,15 +4,18 @@
  */
 import { cidrContains, parseCidr, TCP } from '../../base/core/index.ts';
 import {
+  ALIAS_LABEL,
   isChangingPodKey,
   isMeshIdentity,
   NAME_LABEL,
   POD_SOURCE,
   RESERVED,
 } from '../../base/identity/index.ts';
+import { aliasSelectors } from '../declared/egress-deny.ts';
 import { namesSsh } from '../host/host-policy.ts';
 import { type Host, selectsHost } from '../host/host-rules.ts';
 import { hasAllPorts, toPortRanges } from '../host/open-ports.ts';
+import { withDeniedNames } from '../protected-rules.ts';
 import { clusterDnsSelectors } from '../resolve/cluster-dns.ts';
 import type { CompiledItem, CompiledPolicy, CompiledRule, PeerSpec } from '../resolve/compiled-policy.ts';
 import { PEER_ANY, PEER_WORLD } from '../resolve/entry.ts';
@@ -158,7 +161,8 @@ const namesOfRules = new WeakMap<Rule, readonly string[]>();
 
 /**
  * Returns the container names by which rules select subjects and peers. It also returns, as `k8s:KEY`, the keys of those
- * pod labels that are part of an identity only while a rule names them (`isChangingPodKey`).
+ * pod labels that are part of an identity only while a rule names them (`isChangingPodKey`), and as
+ * `weir:alias=NAME` the denied DNS names.
  */
 export function containerNamesIn(rules: readonly Rule[]): string[] {
   return rules.flatMap((rule) => namesOfRules.get(rule) ?? readContainerNames(rule));
@@ -166,9 +170,13 @@ export function containerNamesIn(rules: readonly Rule[]): string[] {
 
 /** Reads the names of one rule and caches them, because most rules stay when a policy changes. */
 function readContainerNames(rule: Rule): readonly string[] {
-  const names = ruleSelectors(rule)
+  const names = withDeniedNames([rule])
+    .flatMap((each) => [...ruleSelectors(each), ...aliasSelectors(each)])
     .flatMap(selectorRequirements)
-    .flatMap(({ name, values }) => (name === NAME_LABEL ? [...values] : changingKey(name)));
+    .flatMap(({ name, values }) => {
+      if (name === ALIAS_LABEL) return [...values].map((value) => `${name}=${value}`);
+      return name === NAME_LABEL ? [...values] : changingKey(name);
+    });
   namesOfRules.set(rule, names.length > 0 ? names : NO_NAMES);
   return names;
 }

@@ -96,7 +96,7 @@ export function driverRig() {
   const common = { records, networks, datapath, identities, filter, log: silentLog, now };
   const endpoints = new Endpoints({
     ...common,
-    runtime: { identify, containerIn: () => Promise.resolve(undefined) },
+    runtime: { identify, aliasesOf: () => [], containerIn: () => Promise.resolve(undefined) },
     routing: {
       set: () => true,
       setMeshRoutes: () => undefined,

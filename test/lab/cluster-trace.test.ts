@@ -4,7 +4,7 @@ import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { setPolicy } from './api.ts';
 import type { ClusterLab } from './cluster-lab.ts';
-import { reachable, reaches, remove, start } from './containers.ts';
+import { addressOf, reachable, reaches, remove, start } from './containers.ts';
 import { isDropped, passesOrDrops } from './denials.ts';
 import type { LabHost } from './host.ts';
 import { createOnAll } from './network-tests.ts';
@@ -163,5 +163,34 @@ traces.test.long(
     assert.match(list.stdout, /tool +node1/);
     assert.match(list.stderr, /incomplete: cannot ask host node2/);
     await cluster.startAgent(1);
+  },
+);
+
+traces.test(
+  'a denied name holds at the containers that have it as an alias, and only on its port',
+  async (host) => {
+    const network = 'shop';
+    const alias = (name: string): string[] => ['--network-alias', name];
+    const near = await start(host, 'near', { network, flags: alias('near.corp.example') });
+    const far = await start(other, 'far', { network, flags: alias('far.corp.example') });
+    const linked = await start(host, 'linked', { network });
+    const labels = ['weir.egress-deny=*.corp.example:81'];
+    await start(host, 'client', { network, labels, flags: ['--link', 'linked:link.corp.example'] });
+    const isClosed = (address: string): Promise<boolean> => isDropped(host, 'client', address, 81);
+    assert.deepEqual([await isClosed(near), await isClosed(linked)], [true, true]);
+    await until('the other host has heard of the denial', () => isClosed(far));
+    for (const name of ['near.corp.example', 'far.corp.example']) {
+      await until(`${name} answers on port 80`, () => reaches(host, 'client', name));
+      const verdict = async (from: string, port: string): Promise<string> =>
+        (await trace(host, from, name, '--dport', port)).verdict;
+      assert.equal(await verdict('client', '81/tcp'), 'denied', name);
+      assert.equal(await verdict('client', '80/tcp'), 'allowed', name);
+      assert.equal(await verdict('api', '80/tcp'), 'denied', `no rule of api allows ${name}`);
+    }
+    await start(host, 'late', { network: 'bridge' });
+    await host.docker('network', 'connect', '--alias', 'late.corp.example', network, 'late');
+    const late = await addressOf(host, 'late', network);
+    await until('the late alias is denied', () => isClosed(late));
+    await Promise.all([remove(host, 'near', 'linked', 'client', 'late'), remove(other, 'far')]);
   },
 );

@@ -31,13 +31,30 @@ const CASES: [target: string, allowed: string, denied: string | undefined, passe
   ['container.example:80', TO_CONTAINER, 'container.example', false],
   ['container.example:80', TO_CONTAINER, 'container.example:80', false],
   ['container.example:81', TO_CONTAINER, 'container.example:81', false],
+  ['git.corp.example:81', 'web', undefined, true],
+  ['git.corp.example:81', 'host', undefined, false],
+  ['git.corp.example:81', 'web', 'web:81', false],
+  ['git.corp.example:81', 'web', 'git.corp.example:81', false],
+  ['git.corp.example:80', 'web', 'git.corp.example:81', true],
+  ['git.corp.example:80', 'web', 'git.corp.example:80', false],
+  ['git.corp.example:80', 'web', 'git.corp.example', false],
+  ['git.corp.example:81', 'web', 'git.corp.example', false],
+  ['git.corp.example:81', 'web', '.corp.example', false],
+  ['git.corp.example:81', 'web', '*:81', true],
+  ['git.corp.example:81', 'web', 'other.corp.example', true],
+  ['www.corp.example:80', 'web', 'git.corp.example', true],
+  ['mail.corp.example:81', 'web', 'mail.corp.example:81', false],
+  ['web.shop:81', 'web', 'web.shop:81', false],
+  ['web.shop:80', 'web', 'web.shop:81', true],
 ];
+const NAMES =
+  '--network-alias git.corp.example --network-alias www.corp.example --hostname mail.corp.example';
 const SERVER = `for (const port of [81, 80])
   require('node:http').createServer((_, response) => response.end('host')).listen(port, '${HOST}')`;
 
 dnsLab('dns-trace').test('a trace to a name denies exactly the requests that fail', async (host) => {
   host.machine.background([process.execPath, '-e', SERVER]);
-  await start(host, 'web', { network: NETWORK, flags: ['--ip', CONTAINER] });
+  await start(host, 'web', { network: NETWORK, flags: ['--ip', CONTAINER, ...NAMES.split(' ')] });
   const curl = async (from: string, target: string): Promise<boolean> =>
     (await host.attemptDocker('exec', from, 'curl', '-4fs', '--connect-timeout', '3', target)).code === 0;
   await until('the server of the host answers', () => curl('free', HOST));

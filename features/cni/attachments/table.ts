@@ -108,6 +108,7 @@ export class AttachmentTable {
       aliasesOf: (id, network) =>
         this.ofContainer(id).find((each) => each.network === network.name)?.aliases ??
         other.aliasesOf(id, network),
+      privateNamesOf: other.privateNamesOf?.bind(other),
     };
   }
 }

@@ -15,6 +15,7 @@ import { RESERVED } from '../../../base/identity/index.ts';
 import { addressOfNode } from '../../../network/index.ts';
 import { type End, EndFinder } from '../cluster/ends.ts';
 import { strictness, withNote } from '../cluster/merge.ts';
+import { withNamedContainers } from '../cluster/named-containers.ts';
 import { findUnknownLabel, withName, withoutOwnCluster } from '../cluster/own-ends.ts';
 import { traceMesh } from '../cluster/trace-mesh.ts';
 import { askHost, traceContainers } from '../cluster/trace-policy.ts';
@@ -73,7 +74,7 @@ async function traceInCluster(sources: TraceSources, request: ParsedTrace): Prom
   if (isToLocalhost || isThisHost(sources, request.destination)) return traceToHost(sources, request);
   // Also without a host firewall, only that host knows its block lists, and where its published ports lead.
   const node = nodeAt(sources, partyAddress(request.destination));
-  if (node === undefined) return traceContainers(sources, request);
+  if (node === undefined) return traceContainers(sources, await withNamedContainers(sources, request));
   const source = await sourceForOtherHost(sources, request.source);
   return askHost(sources, node, HOST_TRACE_QUESTION, { ...request, source });
 }

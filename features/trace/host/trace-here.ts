@@ -49,8 +49,6 @@ export interface HostQuery extends ParsedTrace {
   side?: 'egress' | 'ingress';
   /** Network of the destination address, if the destination is given as labels. */
   destinationNetwork?: string;
-  /** The DNS name that has resolved to the destination. */
-  destinationName?: string;
   /** If `side` is set: the address of the container on the other host. */
   peerAddress?: string;
   /** If `side` is set: the name of that container. A host with weir 0.3.0 does not send it. */
