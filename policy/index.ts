@@ -211,12 +211,12 @@ export { isBareName, labelValues, serviceSelector } from './advice/peers.ts';
 export { LABEL_METHODS, MAX_DNS_NAMES } from './advice/allowance.ts';
 export {
   checkDenials,
+  denialsAtContainer,
   DENY_KEY,
   DENY_LABEL,
   denyLabels,
   holdsAtHosts,
   ineffectiveDenials,
-  missedHosts,
   narrowDenials,
   WEB_PORTS,
 } from './declared/egress-deny.ts';

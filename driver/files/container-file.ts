@@ -159,15 +159,18 @@ export function readDnsServers(folder: string, id: string): string[] {
   return readHostConfig(folder, id).Dns ?? [];
 }
 
+/** Matches loopback and unspecified addresses, which lead to the container itself. */
+const OWN_ADDRESS = /^(127\.|0\.0\.0\.0$|::1?$)/;
+
 /** Returns the names from a container's `--link` and `--add-host`. Throws as `readContainerFile`. */
 export function readPrivateNames(folder: string, id: string): PrivateNames {
   const config = readHostConfig(folder, id);
   const networks = [...readContainerFile(folder, id).networks.values()];
   return {
     links: [...parseLinks(config), ...networks.flatMap(({ links }) => links)],
-    hosts: (config.ExtraHosts ?? []).map((text) => {
-      const [name = '', ...address] = text.split(':');
-      return { name, address: address.join(':') };
+    hosts: (config.ExtraHosts ?? []).flatMap((text) => {
+      const [, name, address = ''] = /^([^:]+):(.*)$/.exec(text) ?? [];
+      return name === undefined || OWN_ADDRESS.test(address) ? [] : { name, address };
     }),
   };
 }

@@ -224,7 +224,7 @@ test('the private names of a container are those of --link and --add-host', (con
   folder.container('client', { networks: { app: { Links: ['web:git.example'] } } });
   folder.write(`containers/${idOf('client')}/hostconfig.json`, {
     Links: ['/db:/client/db.example'],
-    ExtraHosts: ['six.example:fd00::5'],
+    ExtraHosts: ['six.example:fd00::5', 'ads.example:0.0.0.0', 'own.example:127.0.0.1'],
   });
   const files = filesIn(() => folder);
   assert.deepEqual(files.privateNamesOf(idOf('client')), {

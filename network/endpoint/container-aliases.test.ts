@@ -100,15 +100,47 @@ test('a link counts when the labels of the client arrive late', async () => {
   assert.deepEqual(aliasLabels(host, 'web'), [GIT]);
 });
 
-test('the status warns while a container denies a name to which it has given a fixed address', async () => {
-  const { host } = await hostWith([GIT], { hosts: [{ name: 'git.example', address: 'host-gateway' }] });
+test('a link counts when Docker stores it after the join, and when its target is a full ID', async () => {
+  const ofClient: Partial<PrivateNames> = {};
+  const { host, aliases } = await hostWith([GIT], ofClient);
+  await start(host, 'long-named-web');
   await start(host, 'client', DENIES);
+  ofClient.links = [{ target: 'id-of-long-named-web', alias: 'git.example' }];
+  aliases.set('id-of-client app', []);
+  await host.endpoints.updateSandbox('/ns/client');
+  await host.endpoints.aliases.retry();
+  assert.deepEqual(aliasLabels(host, 'long-named-web'), [GIT]);
+});
+
+test("a link does not count for other containers' denials", async () => {
+  const { host } = await hostWith([GIT, ANY], { links: [{ target: 'web', alias: 'git.example' }] });
+  await start(host, 'web');
+  await start(host, 'client', DENIES);
+  assert.deepEqual(aliasLabels(host, 'web'), [GIT]);
+});
+
+test('the status warns while a container denies a name to which it has given a fixed address', async () => {
+  const hosts = ['other.example', 'www.example', 'Git.example'].map((name) => ({
+    name,
+    address: 'host-gateway',
+  }));
+  const { host } = await hostWith([GIT], { hosts });
+  await start(host, 'client', { 'weir.egress-deny': 'git.example:22, www.example:443' });
   const { state, message } = endpointsStatus(host.endpoints);
   assert.equal(state, 'warning');
-  assert.match(
-    message,
-    /; client: weir.egress-deny "git.example:22" misses git.example, .*: also deny host$/,
-  );
+  assert.match(message, /; client: weir.egress-deny "git.example:22" misses Git.example, .*or address$/);
   await host.endpoints.remove('client');
   assert.equal(endpointsStatus(host.endpoints).state, 'ok');
+});
+
+test('the status warns when the target of a denied link is renamed', async () => {
+  const { host } = await hostWith([GIT], { links: [{ target: 'long-named-web', alias: 'git.example' }] });
+  await start(host, 'long-named-web');
+  await start(host, 'client', DENIES);
+  assert.equal(endpointsStatus(host.endpoints).state, 'ok');
+  await host.endpoints.rename('id-of-long-named-web', 'new');
+  assert.match(
+    endpointsStatus(host.endpoints).message,
+    /--link target long-named-web is stopped or renamed$/,
+  );
 });

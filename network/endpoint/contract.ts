@@ -150,8 +150,8 @@ export interface Runtime {
 
 /** The names that a container's own options give to others. */
 export interface PrivateNames {
-  /** From `--link`. `target` is the name or an alias of a container. */
+  /** From `--link`. `target` is the name, an alias or the ID of a container. */
   links: { target: string; alias: string }[];
-  /** From `--add-host`. `address` can be `host-gateway`. */
+  /** From `--add-host`, except for the container's own loopback. `address` can be `host-gateway`. */
   hosts: { name: string; address: string }[];
 }

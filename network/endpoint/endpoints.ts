@@ -201,7 +201,7 @@ export class Endpoints {
         `restore endpoint ${endpoint.key}`,
         async () => {
           this.#reportOwner(endpoint);
-          this.aliases.notePrivateNames(endpoint);
+          this.aliases.restore(endpoint);
           await this.#attach(endpoint);
           await this.#options.datapath.restorePorts(endpoint.key, endpoint.ports);
           if (endpoint.state === 'joined') await this.#services.join(endpoint);

@@ -14,7 +14,7 @@ import {
   denyLabels,
   denyRules,
   holdsAtHosts,
-  missedHosts,
+  denialsAtContainer,
   narrowDenials,
 } from './egress-deny.ts';
 import { assertRefusals } from './refusal.test-support.ts';
@@ -409,12 +409,10 @@ test('identities need the denied names, also those of weir protect, but not thos
   assert.deepEqual(containerNamesIn([{ labels, endpointSelector: {} }]), ['a.io', 'weir:alias=a.io']);
 });
 
-test('a denied name with a fixed address gets a warning, unless the proxy or another entry denies it', () => {
-  const warnings = (text: string, address = '10.0.0.5'): string[] =>
-    missedHosts(text, [{ name: 'Git.a.io', address }]);
-  assert.match(warnings('.a.io').join(), /^weir.egress-deny ".a.io" misses Git.a.io, .*also deny 10.0.0.5 /);
-  assert.match(warnings('git.a.io:22', 'fd00::5').join(), /also deny \[fd00::5\] /);
-  for (const text of ['git.a.io:443', 'b.io', '*', '.a.io, 10.0.0.5:22', '.a.io, 10.0.0.5', '.a.io, host:22'])
-    assert.deepEqual(warnings(text), [], text);
-  for (const address of ['0.0.0.0', '127.0.0.1', '::1']) assert.deepEqual(warnings('.a.io', address), []);
+test('the denials of a name are those that can concern a container', () => {
+  const found = denialsAtContainer('.a.io, b.io, git.a.io:443, *:22, host:80 DELETE', 'git.a.io');
+  assert.deepEqual(
+    found.map(({ site }) => site.text),
+    ['.a.io', 'git.a.io:443'],
+  );
 });

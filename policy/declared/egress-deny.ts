@@ -48,8 +48,6 @@ const EVERY_PORT = (['TCP', 'UDP', 'SCTP'] as const).map((protocol) => ({ port: 
 const GIT_SUFFIX = /(?:\\?\/)?\\?\.git(?=$|[/|)$])/g;
 const AFTER_REPOSITORY =
   /(?:\\?\/(?:git-\w+-pack|info\/refs|\.[*+])?)?(?<!\\)\$?$|\\?\/git-receive-pack(?=[|)])/g;
-/** Matches loopback and unspecified addresses, which lead to the container itself. */
-const OWN_ADDRESS = /^(127\.|0\.0\.0\.0$|::1?$)/;
 
 type Labels = Readonly<Record<string, string>>;
 type Denial = Pick<Rule, 'egressDeny' | 'denies'>;
@@ -333,27 +331,9 @@ export function narrowDenials(text: string, allowed: readonly string[]): string[
   });
 }
 
-/**
- * Returns a warning for each name of `--add-host` that an entry denies on other ports than the web ports. weir sees no
- * lookup of such a name, so the entry misses its address. There is none if another entry has that address or the host.
- */
-export function missedHosts(text: string, hosts: readonly { name: string; address: string }[]): string[] {
-  const entries = denyEntries(text);
-  const denials = entries
-    .flatMap((entry) => denyRules(entry, undefined))
-    .flatMap(({ denies }) => denies ?? []);
-  const isDenied = (peer: string): boolean =>
-    entries.some((entry) => entry === peer || entry.startsWith(`${peer}:`));
-  return hosts.flatMap(({ name, address }) => {
-    const peer = address === 'host-gateway' ? 'host' : address.replace(/^(.*:.*)$/, '[$1]');
-    if (OWN_ADDRESS.test(address) || isDenied(peer) || isDenied('host')) return [];
-    const denial = denials.find(
-      ({ site, isWhole, needsAddress }) =>
-        (isWhole || needsAddress) && site.name !== PUBLIC_NAMES && selectsName(site.name, name.toLowerCase()),
-    );
-    const others = peer === 'host' ? 'host' : `${peer} (or host, if it is this host's)`;
-    return denial
-      ? `${DENY_KEY} "${denial.site.text}" misses ${name}, which has a fixed address (--add-host): also deny ${others}`
-      : [];
-  });
+/** Returns the denials in the label's value that concern a container or a host with this name, which is in lower case. */
+export function denialsAtContainer(text: string, name: string): NonNullable<Rule['denies']>[] {
+  return denyRules(text, undefined)
+    .filter((rule) => aliasSelectors(rule).length > 0)
+    .flatMap(({ denies }) => (denies && selectsName(denies.site.name, name) ? denies : []));
 }

@@ -99,7 +99,10 @@ function parseKey(field: Field, text: string): Label {
   }
   if (label.source === 'weir' && ![NETWORK_LABEL, NAME_LABEL, CLUSTER_LABEL].includes(name)) {
     const meant = nearestName(name, [CLUSTER_LABEL]) ?? NETWORK_LABEL;
-    return field.fail(`${quote(text)} is not a label that weir sets`, `did you mean "${meant}"?`);
+    return field.fail(
+      `${quote(text)} is not a label of weir that rules can select`,
+      `did you mean "${meant}"?`,
+    );
   }
   if (!['any', 'container', 'k8s', 'reserved', 'weir'].includes(label.source)) {
     return field.fail(

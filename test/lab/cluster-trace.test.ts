@@ -1,5 +1,6 @@
 /** Holds `weir policy trace` against real packets between two hosts, and tests the lists of a cluster. */
 import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { setPolicy } from './api.ts';
@@ -10,6 +11,7 @@ import type { LabHost } from './host.ts';
 import { createOnAll } from './network-tests.ts';
 import { until } from './run.ts';
 import { scene, sharedCluster } from './scene.ts';
+import { Client, Mirror, placeOf } from './sockets.ts';
 
 let cluster: ClusterLab;
 let other: LabHost;
@@ -175,22 +177,54 @@ traces.test(
     const far = await start(other, 'far', { network, flags: alias('far.corp.example') });
     const linked = await start(host, 'linked', { network });
     const labels = ['weir.egress-deny=*.corp.example:81'];
-    await start(host, 'client', { network, labels, flags: ['--link', 'linked:link.corp.example'] });
+    await start(host, 'client', {
+      network,
+      labels,
+      flags: ['--link', 'linked:link.corp.example', '--add-host', `fixed.example:${near}`],
+    });
     const isClosed = (address: string): Promise<boolean> => isDropped(host, 'client', address, 81);
     assert.deepEqual([await isClosed(near), await isClosed(linked)], [true, true]);
     await until('the other host has heard of the denial', () => isClosed(far));
-    for (const name of ['near.corp.example', 'far.corp.example']) {
+    for (const name of ['near.corp.example', 'far.corp.example', 'link.corp.example', 'fixed.example']) {
       await until(`${name} answers on port 80`, () => reaches(host, 'client', name));
       const verdict = async (from: string, port: string): Promise<string> =>
         (await trace(host, from, name, '--dport', port)).verdict;
       assert.equal(await verdict('client', '81/tcp'), 'denied', name);
       assert.equal(await verdict('client', '80/tcp'), 'allowed', name);
-      assert.equal(await verdict('api', '80/tcp'), 'denied', `no rule of api allows ${name}`);
     }
+    assert.match(
+      (await trace(host, 'client', 'near', '--dport', '81')).reason,
+      /TCP is denied, as --dport 81\/tcp/,
+    );
+    assert.doesNotMatch((await trace(host, 'client', 'near', '--dport', '80')).reason, /TCP is denied/);
     await start(host, 'late', { network: 'bridge' });
     await host.docker('network', 'connect', '--alias', 'late.corp.example', network, 'late');
     const late = await addressOf(host, 'late', network);
     await until('the late alias is denied', () => isClosed(late));
+    await host.docker('network', 'connect', 'bridge', 'client');
+    await host.docker('network', 'disconnect', network, 'client');
+    await host.docker('network', 'connect', '--link', 'tool:tool.corp.example', network, 'client');
+    const tool = await addressOf(host, 'tool', network);
+    await until('the late link is denied', () => isClosed(tool));
     await Promise.all([remove(host, 'near', 'linked', 'client', 'late'), remove(other, 'far')]);
   },
 );
+
+traces.test('an open connection ends when its server gets a denied name', async (host) => {
+  const network = 'shop';
+  await start(host, 'client', { network, labels: ['weir.egress-deny=*.moved.example:82'] });
+  for (const [at, each] of [host, other].entries()) {
+    const address = await start(each, `server${at}`, { network });
+    using _ = new Mirror(await placeOf(each, `server${at}`), 82);
+    await until('the server is reachable', () => reaches(host, 'client', address));
+    using client = new Client(await placeOf(host, 'client'), address, 82);
+    assert.match(await client.get('/'), /^200/);
+    await each.docker('rename', `server${at}`, `s${at}.moved.example`);
+    await until('new connections are denied', () => isDropped(host, 'client', address, 82));
+    const isAnswered = async (): Promise<boolean> =>
+      (await Promise.race([client.get('/'), sleep(200, '')])).startsWith('200');
+    assert.equal(await passesOrDrops('TCP', address, isAnswered), 'dropped');
+    await remove(each, `s${at}.moved.example`);
+  }
+  await remove(host, 'client');
+});

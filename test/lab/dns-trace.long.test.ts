@@ -1,7 +1,9 @@
 /** Compares traces to a DNS name with real requests, where the rules on the name and on its address disagree. */
 import assert from 'node:assert/strict';
 import type { api } from '../../base/core/index.ts';
-import { remove, start } from './containers.ts';
+import { allAdmitted, startBridged, turnBridges } from './bridge-lab.ts';
+import { reaches, remove, start } from './containers.ts';
+import { isDropped } from './denials.ts';
 import { CONTAINER, dnsLab, HOST, NETWORK, SERVERS } from './dns-lab.ts';
 import { until } from './run.ts';
 
@@ -52,7 +54,9 @@ const NAMES =
 const SERVER = `for (const port of [81, 80])
   require('node:http').createServer((_, response) => response.end('host')).listen(port, '${HOST}')`;
 
-dnsLab('dns-trace').test('a trace to a name denies exactly the requests that fail', async (host) => {
+const { test } = dnsLab('dns-trace');
+
+test('a trace to a name denies exactly the requests that fail', async (host) => {
   host.machine.background([process.execPath, '-e', SERVER]);
   await start(host, 'web', { network: NETWORK, flags: ['--ip', CONTAINER, ...NAMES.split(' ')] });
   const curl = async (from: string, target: string): Promise<boolean> =>
@@ -71,4 +75,35 @@ dnsLab('dns-trace').test('a trace to a name denies exactly the requests that fai
     await remove(host, 'client');
   }
   assert.deepEqual(wrong, []);
+});
+
+test("aliases and links are denied on Docker's bridges, and the status names what is missed", async (host) => {
+  await host.docker('network', 'create', 'plain');
+  await turnBridges(host, true);
+  const aliased = await startBridged(host, 'aliased', {
+    network: 'plain',
+    flags: ['--network-alias', 'a.lan'],
+  });
+  const linked = await startBridged(host, 'linked', { network: 'plain' });
+  const legacy = await startBridged(host, 'legacy', { network: 'bridge' });
+  const flags = ['--link', 'legacy:b.lan', '--add-host', 'fixed.lan:host-gateway'];
+  await startBridged(host, 'client', { network: 'bridge', labels: ['weir.egress-deny=.lan:81'], flags });
+  await host.docker('network', 'connect', '--link', 'linked:c.lan', 'plain', 'client');
+  await allAdmitted(host);
+  const trace = async (name: string, port: string): Promise<string> =>
+    (await host.weirJson<api.TraceResult>('policy', 'trace', '-s', 'client', '-d', name, '--dport', port))
+      .verdict;
+  for (const [name, address] of Object.entries({ 'a.lan': aliased, 'b.lan': legacy, 'c.lan': linked })) {
+    await until(`${name} is denied`, () => isDropped(host, 'client', address, 81));
+    assert.ok(await reaches(host, 'client', name), name);
+    assert.deepEqual([await trace(name, '81/tcp'), await trace(name, '80/tcp')], ['denied', 'allowed'], name);
+  }
+  assert.equal(await trace('fixed.lan', '81/tcp'), 'allowed');
+  const status = async (): Promise<string> => (await host.attemptWeir('status')).stdout;
+  assert.match(
+    await status(),
+    /client: weir.egress-deny ".lan:81" misses fixed.lan, which has a fixed address/,
+  );
+  await host.docker('rename', 'legacy', 'renamed');
+  await until('the status counts the lost link', async () => /and 1 more like it/.test(await status()));
 });

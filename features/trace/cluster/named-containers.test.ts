@@ -19,6 +19,7 @@ const sources = sketchOf<TraceSources>({
   endpoints: {
     list: () => [],
     aliases: {
+      privateNamesOf: () => undefined,
       addressesOf: (name) => (name === 'git.example' ? [{ network: 'front', address: '10.210.0.2' }] : []),
     },
   },

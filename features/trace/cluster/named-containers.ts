@@ -1,31 +1,40 @@
 /**
- * Resolves a DNS name that is the destination of `weir policy trace` to the containers that have it, as by a network
- * alias. Docker and weir answer for such a name themselves, so a connection goes to these containers, whatever a DNS
- * server would say.
+ * Resolves a DNS name that is the destination of `weir policy trace` as the source's Docker would, if no DNS server is
+ * involved: to an address of `--add-host`, or to the containers that have the name, as by a network alias or `--link`.
  */
+import type { api } from '../../../base/core/index.ts';
 import { networkLabel } from '../../../base/identity/index.ts';
 import { listShortNames } from '../../multi-host/index.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
 import { EndFinder } from './ends.ts';
 
 /**
- * Replaces the destination by the containers with its name on the source's networks. Other requests are returned
- * unchanged. Rejects with the errors of `EndFinder.find`.
+ * Replaces the destination by what its name stands for. Other requests are returned unchanged. `--link` and `--add-host`
+ * are known only for containers of this host. Rejects with the errors of `EndFinder.find`.
  */
 export async function withNamedContainers(sources: TraceSources, request: ParsedTrace): Promise<ParsedTrace> {
-  const name = /^fqdn:([^,]+)$/.exec(request.destination.labels?.join() ?? '')?.[1]?.toLowerCase();
-  const named = name === undefined ? [] : addressesNamed(sources, name);
-  if (name === undefined || named.length === 0) return request;
-  const ends = await new EndFinder(sources).find(request.source);
-  const labels = [
-    request.source.labels ?? [],
-    ...ends.map(({ endpoints }) => endpoints[0].identity.labels),
-  ].flat();
-  const backends = named
+  const name = dnsNameOf(request.destination);
+  if (name === undefined) return request;
+  const clients = (await new EndFinder(sources).find(request.source)).map(({ endpoints }) => endpoints[0]);
+  const own = clients.flatMap(
+    ({ containerId }) => sources.endpoints.aliases.privateNamesOf(containerId) ?? [],
+  );
+  const address = own.flatMap(({ hosts }) => hosts).find((each) => each.name.toLowerCase() === name)?.address;
+  if (address !== undefined) {
+    const destination = address === 'host-gateway' ? { labels: ['reserved:host'] } : { address };
+    return { ...request, destination, destinationName: name };
+  }
+  const link = own.flatMap(({ links }) => links).find(({ alias }) => alias.toLowerCase() === name);
+  const labels = [...(request.source.labels ?? []), ...clients.flatMap(({ identity }) => identity.labels)];
+  const backends = addressesNamed(sources, link?.target.toLowerCase() ?? name)
     .filter(({ network }) => labels.includes(networkLabel(network)))
-    .map(({ address }) => ({ address }));
+    .map((each) => ({ address: each.address }));
   const [destination] = backends;
   return destination === undefined ? request : { ...request, destination, backends, destinationName: name };
+}
+
+function dnsNameOf({ labels = [] }: api.TraceParty): string | undefined {
+  return /^fqdn:([^,]+)$/.exec(labels.join())?.[1]?.toLowerCase();
 }
 
 /** Returns the addresses of the containers of all hosts that have a name. */

@@ -56,7 +56,8 @@ export async function tracePolicy(sources: MeshTraceSources, asked: ParsedTrace)
     destination: await withName(sources, asked.destination),
   });
   const traced = warnOfPartialAdvice(
-    (await traceMesh(sources, request)) ?? (await traceInCluster(sources, request)),
+    (await traceMesh(sources, request)) ??
+      (await withTcpNote(sources, request, await traceInCluster(sources, request))),
   );
   const subnets = sources.networks.list().flatMap(({ pools }) => pools);
   const note = multicastNote(partyAddress(request.destination), subnets);
@@ -68,13 +69,29 @@ export async function tracePolicy(sources: MeshTraceSources, asked: ParsedTrace)
   return toApiResult(withNote(result, `no container has the name or label ${unknown.join(' or ')}`));
 }
 
-async function traceInCluster(sources: TraceSources, request: ParsedTrace): Promise<Trace> {
+/**
+ * Adds a note if a port without a protocol is allowed, but not for TCP. Such a port is allowed if any protocol is, so a
+ * denial of `db:22`, which leaves SCTP open, would seem to have no effect.
+ */
+async function withTcpNote(sources: TraceSources, request: ParsedTrace, result: Trace): Promise<Trace> {
+  const dports = request.dports.flatMap((each) =>
+    each.protocol === 'ANY' ? { ...each, protocol: 'TCP' as const } : [],
+  );
+  if (dports.length === 0 || result.verdict === 'denied') return result;
+  // A service without such a TCP port has no trace.
+  const ofTcp = await traceInCluster(sources, { ...request, dports }).catch(() => undefined);
+  const flags = dports.map(({ port }) => `--dport ${port}/tcp`).join(' ');
+  return ofTcp?.verdict === 'denied' ? withNote(result, `but TCP is denied, as ${flags} shows`) : result;
+}
+
+async function traceInCluster(sources: TraceSources, asked: ParsedTrace): Promise<Trace> {
+  const request = await withNamedContainers(sources, asked);
   const isToLocalhost =
     isThisHost(sources, request.source) && isLoopback(partyAddress(request.destination) ?? '');
   if (isToLocalhost || isThisHost(sources, request.destination)) return traceToHost(sources, request);
   // Also without a host firewall, only that host knows its block lists, and where its published ports lead.
   const node = nodeAt(sources, partyAddress(request.destination));
-  if (node === undefined) return traceContainers(sources, await withNamedContainers(sources, request));
+  if (node === undefined) return traceContainers(sources, request);
   const source = await sourceForOtherHost(sources, request.source);
   return askHost(sources, node, HOST_TRACE_QUESTION, { ...request, source });
 }
