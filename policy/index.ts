@@ -208,7 +208,8 @@ export type { TraceQuery, TracePort, TraceResult } from './verdict/query.ts';
 export { protectLabels } from './advice/rule-home.ts';
 export { isBareName, labelValues, serviceSelector } from './advice/peers.ts';
 
-export { LABEL_METHODS, MAX_DNS_NAMES } from './advice/allowance.ts';
+export { DOCKER_HOST, LABEL_METHODS, MAX_DNS_NAMES } from './advice/allowance.ts';
+export { placeLabel } from './declared/denied-places.ts';
 export {
   checkDenials,
   denialsAtContainer,
@@ -217,6 +218,8 @@ export {
   denyLabels,
   holdsAtHosts,
   ineffectiveDenials,
+  matchingAliases,
+  type NameDenial,
   narrowDenials,
   WEB_PORTS,
 } from './declared/egress-deny.ts';

@@ -190,3 +190,8 @@ export function prefixAround(address: string, length: number): Cidr {
 
 /** Smallest MTU of IPv6 (RFC 8200 section 5). Linux removes IPv6 from a device with less. */
 export const IPV6_MTU = 1280;
+
+/** Whether an address is a loopback or unspecified one. A connection to it stays with its sender. */
+export function leadsToSender(address: string): boolean {
+  return address.startsWith('127.') || ['::1', '0.0.0.0', '::'].includes(address);
+}

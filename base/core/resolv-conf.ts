@@ -30,6 +30,11 @@ export function searchDomainsIn(text: string): string[] {
     .slice(0, MAX_DOMAINS);
 }
 
+/** Returns the DNS names that Docker resolves for these names of a container, in lower case: each also as NAME.NETWORK. */
+export function withNetworkSuffix(names: readonly string[], network: string): string[] {
+  return names.flatMap((name) => [name, `${name}.${network}`]).map((name) => name.toLowerCase());
+}
+
 export function isLoopbackServer(server: string): boolean {
   return server.startsWith('127.') || server === '::1';
 }
@@ -48,9 +53,9 @@ export function readHostFile(path: string): string {
   }
 }
 
-/** Returns the first bytes of the resolv.conf of a container; "" if it cannot be read. */
-export function readResolvConf(path: string): string {
-  const bytes = Buffer.alloc(MAX_BYTES);
+/** Returns the first bytes of a container's resolv.conf or hosts, which it can make of any size; "" if it cannot be read. */
+export function readResolverFile(path: string, size = MAX_BYTES): string {
+  const bytes = Buffer.alloc(size);
   let fd: number | undefined;
   try {
     fd = openSync(path, 'r');

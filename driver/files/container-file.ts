@@ -5,8 +5,11 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { leadsToSender, readResolverFile } from '../../base/core/index.ts';
 import type { PrivateNames, WantedPort } from '../../network/endpoint/index.ts';
 import { type ProxyVariable, findProxyVariables } from '../../policy/index.ts';
+
+const MAX_HOSTS_BYTES = 1 << 20;
 
 export interface ContainerFile {
   id: string;
@@ -159,20 +162,31 @@ export function readDnsServers(folder: string, id: string): string[] {
   return readHostConfig(folder, id).Dns ?? [];
 }
 
-/** Matches loopback and unspecified addresses, which lead to the container itself. */
-const OWN_ADDRESS = /^(127\.|0\.0\.0\.0$|::1?$)/;
-
 /** Returns the names from a container's `--link` and `--add-host`. Throws as `readContainerFile`. */
 export function readPrivateNames(folder: string, id: string): PrivateNames {
   const config = readHostConfig(folder, id);
   const networks = [...readContainerFile(folder, id).networks.values()];
   return {
-    links: [...parseLinks(config), ...networks.flatMap(({ links }) => links)],
+    links: [...withHostnames(folder, id, parseLinks(config)), ...networks.flatMap(({ links }) => links)],
     hosts: (config.ExtraHosts ?? []).flatMap((text) => {
       const [, name, address = ''] = /^([^:]+):(.*)$/.exec(text) ?? [];
-      return name === undefined || OWN_ADDRESS.test(address) ? [] : { name, address };
+      return name === undefined || leadsToSender(address) ? [] : { name, address };
     }),
   };
+}
+
+/**
+ * Adds the hostname of each target to the links on the default bridge. These links follow a target that is renamed, but
+ * keep its former name. Docker writes each one to the container's `/etc/hosts`, as "ADDRESS\tALIAS HOSTNAME NAME".
+ */
+function withHostnames(folder: string, id: string, links: PrivateNames['links']): PrivateNames['links'] {
+  if (links.length === 0) return links;
+  const text = readResolverFile(join(folder, 'containers', id, 'hosts'), MAX_HOSTS_BYTES);
+  const lines = [...text.matchAll(/^\S+\t(\S+) ([-\w.]{1,64})\s/gm)];
+  return links.flatMap((link) => {
+    const target = lines.find(([, alias]) => alias === link.alias)?.[2];
+    return target === undefined ? link : [{ ...link, target }, link];
+  });
 }
 
 /** Returns the ports of a container's `-p` and `-P`. `hostPort` is 0 if any free port may be chosen. */

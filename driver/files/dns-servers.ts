@@ -13,7 +13,7 @@ import {
   nameserversIn,
   PUBLIC_SERVERS,
   readHostFile,
-  readResolvConf,
+  readResolverFile,
   RESOLV_CONF,
   searchDomainsIn,
 } from '../../base/core/index.ts';
@@ -163,10 +163,10 @@ export function defaultDnsServers(flags?: string, read: (path: string) => string
 
 /** Whether Docker has noted in the resolv.conf of a container that it has no server to forward queries to. */
 export function hasNoServers(path: string): boolean {
-  return NO_SERVERS.test(readResolvConf(path));
+  return NO_SERVERS.test(readResolverFile(path));
 }
 
 /** Returns the search domains in a resolv.conf, in lower case and without a dot at the end. */
 export function readSearchDomains(path: string): string[] {
-  return searchDomainsIn(readResolvConf(path));
+  return searchDomainsIn(readResolverFile(path));
 }

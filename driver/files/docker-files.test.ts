@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { appendFileSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { describeError, HostError } from '../../base/core/index.ts';
@@ -235,4 +235,10 @@ test('the private names of a container are those of --link and --add-host', (con
     hosts: [{ name: 'six.example', address: 'fd00::5' }],
   });
   assert.equal(files.privateNamesOf(idOf('none')), undefined);
+  const hosts = '172.17.0.9\twww.example abc other\n172.17.0.2\tdb.example a2858eb877eb renamed\n';
+  writeFileSync(join(folder.path, 'containers', idOf('client'), 'hosts'), hosts);
+  assert.deepEqual(
+    files.privateNamesOf(idOf('client'))?.links.map(({ target }) => target),
+    ['a2858eb877eb', 'db', 'web'],
+  );
 });

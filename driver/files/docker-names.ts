@@ -4,7 +4,7 @@
  * their names, aliases, links and reverse names. This file computes that set from Docker's files, and caches it
  * briefly. Callers use it through `DockerFiles`.
  */
-import { addressBytes, ipFamily } from '../../base/core/index.ts';
+import { addressBytes, ipFamily, withNetworkSuffix } from '../../base/core/index.ts';
 import type { ContainerFile } from './container-file.ts';
 import { ContainerList } from './container-list.ts';
 
@@ -91,8 +91,7 @@ export class DockerNames {
       const id = findId(network, stored);
       const names = this.#names.get(id) ?? new Set();
       this.#names.set(id, names);
-      for (const name of [container, ...aliases].map((text) => text.toLowerCase()))
-        names.add(name).add(`${name}.${network.toLowerCase()}`);
+      for (const name of withNetworkSuffix([container, ...aliases], network)) names.add(name);
       for (const address of current) names.add(reverseName(address));
     }
   }

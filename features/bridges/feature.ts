@@ -100,6 +100,7 @@ const routesSubsystem = defineSubsystem({
     extensionsSubsystem,
     datapathSubsystem,
     dockerSubsystem,
+    endpointsSubsystem,
     runtimeSubsystem,
     guestsSubsystem,
     policyLabelsSubsystem,

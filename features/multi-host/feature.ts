@@ -12,6 +12,7 @@ import {
   type Feature,
   storeSubsystem,
 } from '../../base/feature/index.ts';
+import { ALIAS_LABEL } from '../../base/identity/index.ts';
 import type { Watch } from '../../base/kvstore/index.ts';
 import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
 import type { Cluster, Question } from '../../cluster/index.ts';
@@ -31,6 +32,7 @@ import {
   servicesSubsystem,
 } from '../../network/feature.ts';
 import { type Extensions, namedService } from '../../network/index.ts';
+import { containerNamesIn } from '../../policy/index.ts';
 import type { MembershipHooks } from './cluster/sources.ts';
 import { encryptionRoutes, openEncryptionReports } from './cluster/encryption.ts';
 import { openProbing } from './cluster/health.ts';
@@ -128,6 +130,10 @@ export const multiHostSubsystem = defineSubsystem({
             routing: config.routing,
             aliasesOf: (container, network) => runtime.aliasesOf(container, network),
             hasPolicy: () => policy.isCaughtUp,
+            aliasLabelsOf: (labels) =>
+              containerNamesIn(policyLabels.rulesOf(labels)).filter((name) =>
+                name.startsWith(`${ALIAS_LABEL}=`),
+              ),
             onLabels: (labels) => void policyLabels.follow(policyLabels.rulesOf(labels)),
           });
     if (traffic.hosts !== undefined) inputs.questions.connect(traffic.hosts);

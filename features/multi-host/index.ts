@@ -4,7 +4,7 @@
  * Guarantees: containers start and run while the shared store does not answer. A host publishes only its own containers.
  */
 export type { ClusterContainers } from './containers/containers.ts';
-export { listShortNames } from './containers/remote-containers.ts';
+export { listDnsNames, listShortNames } from './containers/remote-containers.ts';
 export type { SharedBackend, SharedContainer } from './containers/shared-container.ts';
 export { type Situation } from './health/diagnosis.ts';
 export { type Findings, IPV6_EXTRA } from './health/findings.ts';

@@ -6,7 +6,7 @@
  *
  * `lacksResolver` marks the endpoints of other runtimes. A name resolves within its network group.
  */
-import { Groups, type Subsystem, type Task } from '../../base/core/index.ts';
+import { Groups, type Subsystem, type Task, withNetworkSuffix } from '../../base/core/index.ts';
 import type { Endpoint, Owner, ServiceName } from '../../network/datapath/index.ts';
 import { isPodName } from '../../base/identity/index.ts';
 import type { NamesOptions } from './options.ts';
@@ -183,10 +183,8 @@ function awaitsAliases({ aliases, attempts }: Named): boolean {
 }
 
 function containerNames({ container, aliases = [], network }: Named): Set<string> {
-  const names = [container, ...aliases]
-    .filter((name) => !isPodName(name))
-    .flatMap((name) => [name, `${name}.${network}`]);
-  return new Set(names.map((name) => name.toLowerCase()));
+  const names = [container, ...aliases].filter((name) => !isPodName(name));
+  return new Set(withNetworkSuffix(names, network));
 }
 
 /**

@@ -26,6 +26,7 @@ import {
   secretTarget,
   selectsName,
   splitItems,
+  DOCKER_HOST,
 } from '../../policy/index.ts';
 import type { ProxyConfig } from '../l7/settings.ts';
 import {
@@ -44,7 +45,6 @@ import { LOCALHOST_KEY, parseLocalhostPorts } from './localhost.ts';
 import {
   allowsSsh,
   denialWarnings,
-  DOCKER_HOST,
   findLocalhostRequest,
   isDockerHostItem,
   planDenials,

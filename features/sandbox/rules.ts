@@ -38,6 +38,7 @@ import {
   splitItem,
   splitItems,
   unwantedEntry,
+  DOCKER_HOST,
 } from '../../policy/index.ts';
 import type { Secret } from '../secrets/index.ts';
 
@@ -48,7 +49,6 @@ interface Sources {
 
 type EgressItem = NonNullable<Rule['egress']>[number];
 
-export const DOCKER_HOST = 'host.docker.internal';
 const LOCALHOST = 'localhost';
 const LOOPBACK_RANGES = ['127.0.0.1/32', '::1/128'];
 const TLS_PORTS = [443, 8443];

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RESERVED } from '../../base/identity/index.ts';
+import { containerNamesIn, DeclaredRules } from '../../policy/index.ts';
 import type { PrivateNames } from './contract.ts';
 import { appHost, containerOf, type FakeHost, fakeHost, FakeRuntime } from './host.test-support.ts';
 import { endpointsStatus } from './status.ts';
@@ -7,20 +9,39 @@ import { endpointsStatus } from './status.ts';
 const DENIES = { 'weir.egress-deny': 'git.example:22' };
 const [GIT, ANY] = ['weir:alias=git.example', 'weir:alias=*.example'];
 
+const FORWARDED = ['192.0.2.1'];
+
 /** Returns a host whose rules need `labels`. The container `client` has the private names `ofClient`. */
-async function hostWith(labels: string[], ofClient: Partial<PrivateNames> = {}) {
+async function hostWith(labels: string[], ofClient: Partial<PrivateNames> = {}, forwarded = FORWARDED) {
   const runtime = Object.assign(new FakeRuntime(), {
     privateNamesOf: (id: string) => ({ links: [], hosts: [], ...(id === 'id-of-client' && ofClient) }),
   });
-  const options = { runtime, aliasLabels: () => labels };
-  return { host: await appHost({}, undefined, options), aliases: runtime.aliases, options };
+  const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
+  const use = async (used: readonly string[]): Promise<void> => {
+    const added = containerNamesIn(declared.of(used)).filter((label) => !labels.includes(label));
+    labels.push(...added);
+    await host.endpoints.updateNames(added);
+  };
+  const denials = { isForwarded: (address: string) => forwarded.includes(address), use };
+  const options = { runtime, aliasLabels: () => labels, denials };
+  const host = await appHost({}, undefined, options);
+  return { host, aliases: runtime.aliases, options };
 }
 
-async function start({ endpoints }: FakeHost, name: string, labels = {}): Promise<void> {
+async function start({ endpoints }: FakeHost, name: string, labels = {}, networks = ['app']): Promise<void> {
   const ids = { networkId: 'n-app', endpointId: name };
   const ipv4 = `10.210.0.${endpoints.list().length + 2}`;
   await endpoints.create({ ...ids, addresses: { ipv4, onLink: '10.210.0.0/24' } });
-  await endpoints.join({ ...ids, sandbox: `/ns/${name}`, container: containerOf(name, { labels }) });
+  await endpoints.join({
+    ...ids,
+    sandbox: `/ns/${name}`,
+    container: containerOf(name, { labels, networks }),
+  });
+}
+
+function places({ datapath }: FakeHost): string[] {
+  const { labels = [] } = datapath.owners.get('client') ?? {};
+  return labels.flatMap((label) => /^weir:egress-deny-at=(.*)/.exec(label)?.[1] ?? []);
 }
 
 function aliasLabels({ datapath }: FakeHost, name: string): string[] | undefined {
@@ -80,67 +101,125 @@ test('no aliases are read while no rule denies a name', async () => {
   assert.equal(await host.endpoints.aliases.retry(), undefined);
 });
 
+test('a running container that joins a network passes no traffic there until its aliases are known', async () => {
+  const { host, aliases } = await hostWith([GIT]);
+  await start(host, 'web', {}, ['bridge']);
+  const identity = (): number | undefined => host.datapath.owners.get('web')?.identity;
+  await host.endpoints.aliases.retry();
+  await host.endpoints.updateSandbox('/ns/web');
+  assert.deepEqual([identity(), host.datapath.owners.get('web')?.groups], [RESERVED.init, []]);
+  assert.equal(host.datapath.calls[1], 'activate web 256', 'other hosts must learn of its denials first');
+  aliases.set('id-of-web app', ['git.example']);
+  await host.endpoints.aliases.retry();
+  assert.deepEqual(aliasLabels(host, 'web'), [GIT]);
+});
+
+test('an endpoint that Docker never stores is held for ten seconds, and not at all on docker_gwbridge', async () => {
+  const { host } = await hostWith([GIT]);
+  const isHeld = (name: string): boolean => host.datapath.owners.get(name)?.identity === RESERVED.init;
+  await start(host, 'web', {}, []);
+  const found = [];
+  for (const ms of [9_999, 1]) {
+    host.pass(ms);
+    await host.endpoints.aliases.retry();
+    found.push(isHeld('web'));
+  }
+  await host.endpoints.setNetworkName('n-app', 'docker_gwbridge');
+  await start(host, 'task', {}, []);
+  assert.deepEqual([...found, isHeld('task')], [true, false, false]);
+});
+
 test('a denied name that the client gives to a container with --link counts, also after a restart', async () => {
-  const { host, options } = await hostWith([GIT], { links: [{ target: 'Web', alias: 'Git.example' }] });
+  const links = ['Git.example', 'www.example'].map((alias, at) => ({ target: ['Web', 'db'][at]!, alias }));
+  const { host, options } = await hostWith([GIT], { links });
   for (const name of ['web', 'db']) await start(host, name);
   await start(host, 'client', DENIES);
   const next = fakeHost(host.records, undefined, options);
   await next.networks.load();
   await next.endpoints.restore();
   for (const each of [host, next])
-    assert.deepEqual([aliasLabels(each, 'web'), aliasLabels(each, 'db')], [[GIT], []]);
+    assert.deepEqual(
+      [places(each), aliasLabels(each, 'web'), aliasLabels(each, 'db')],
+      [['container:web git.example:22'], ['weir:alias=web'], []],
+    );
 });
 
 test('a link counts when the labels of the client arrive late', async () => {
   const { host } = await hostWith([GIT], { links: [{ target: 'web', alias: 'git.example' }] });
-  await start(host, 'web');
   await host.run('client', 'n-app', '10.210.0.9', '/ns/client');
   const container = containerOf('client', { labels: DENIES });
   await host.endpoints.resolve('client', { networkName: 'app', container });
-  assert.deepEqual(aliasLabels(host, 'web'), [GIT]);
+  assert.deepEqual(places(host), ['container:web git.example:22']);
 });
 
 test('a link counts when Docker stores it after the join, and when its target is a full ID', async () => {
   const ofClient: Partial<PrivateNames> = {};
   const { host, aliases } = await hostWith([GIT], ofClient);
   await start(host, 'long-named-web');
-  await start(host, 'client', DENIES);
+  await start(host, 'client', DENIES, ['bridge']);
   ofClient.links = [{ target: 'id-of-long-named-web', alias: 'git.example' }];
   aliases.set('id-of-client app', []);
-  await host.endpoints.updateSandbox('/ns/client');
   await host.endpoints.aliases.retry();
-  assert.deepEqual(aliasLabels(host, 'long-named-web'), [GIT]);
+  assert.deepEqual(aliasLabels(host, 'long-named-web'), ['weir:alias=id-of-long-named-web']);
+  assert.deepEqual(places(host), ['container:id-of-long-named-web git.example:22']);
 });
 
-test("a link does not count for other containers' denials", async () => {
-  const { host } = await hostWith([GIT, ANY], { links: [{ target: 'web', alias: 'git.example' }] });
+test('a denied name of --add-host is denied at its address, which a container may have', async () => {
+  const hosts = Object.entries({
+    'Git.example': '2001:DB8::7',
+    'mapped.example': '::ffff:10.210.0.2',
+    'other.test': '192.0.2.9',
+    'web.test': FORWARDED[0]!,
+    'host.docker.internal': 'host-gateway',
+  }).map(([name, address]) => ({ name, address }));
+  const { host } = await hostWith([], { hosts });
   await start(host, 'web');
-  await start(host, 'client', DENIES);
-  assert.deepEqual(aliasLabels(host, 'web'), [GIT]);
+  await start(host, 'client', { 'weir.egress-deny': '*.example:22, web.test:443, .internal' });
+  assert.deepEqual(places(host), [
+    '2001:db8::7 *.example:22',
+    '10.210.0.2 *.example:22',
+    'host web.test:443',
+    'host .internal',
+  ]);
+  assert.deepEqual(aliasLabels(host, 'web'), ['weir:alias=10.210.0.2']);
+  assert.equal(endpointsStatus(host.endpoints).state, 'ok');
 });
 
-test('the status warns while a container denies a name to which it has given a fixed address', async () => {
-  const hosts = ['other.example', 'www.example', 'Git.example'].map((name) => ({
-    name,
-    address: 'host-gateway',
-  }));
-  const { host } = await hostWith([GIT], { hosts });
-  await start(host, 'client', { 'weir.egress-deny': 'git.example:22, www.example:443' });
+test('a container does not start if --add-host gives a denied name an address of this host or a service', async () => {
+  for (const [address, entry] of [
+    ['host-gateway', 'git.example:22'],
+    [FORWARDED[0]!, 'git.example'],
+  ] as const) {
+    const { host } = await hostWith([], { hosts: [{ name: 'git.example', address }] });
+    await assert.rejects(start(host, 'client', { 'weir.egress-deny': entry }), {
+      code: 'POLICY_LABEL_INVALID',
+      message: new RegExp(`"${entry}" cannot hold for git.example, `),
+    });
+    assert.equal(host.datapath.owners.size, 0);
+  }
+});
+
+test('a running container is cut off from hosts and containers while such an address is forwarded', async () => {
+  const forwarded: string[] = [];
+  const { host } = await hostWith([], { hosts: [{ name: 'git.example', address: '192.0.2.7' }] }, forwarded);
+  await start(host, 'client', DENIES);
+  const { comparison } = host.endpoints.aliases;
+  const differences = async (): Promise<number> => (await comparison.differences(AbortSignal.abort())).length;
+  assert.equal(await differences(), 0);
+  forwarded.push('192.0.2.7');
+  assert.equal(await differences(), 1);
+  await comparison.repair!();
+  assert.deepEqual([await differences(), places(host)], [0, ['cluster git.example:22']]);
   const { state, message } = endpointsStatus(host.endpoints);
   assert.equal(state, 'warning');
-  assert.match(message, /; client: weir.egress-deny "git.example:22" misses Git.example, .*or address$/);
+  assert.match(message, /; client is cut off from hosts and containers, .*cannot hold for git.example/);
   await host.endpoints.remove('client');
   assert.equal(endpointsStatus(host.endpoints).state, 'ok');
 });
 
-test('the status warns when the target of a denied link is renamed', async () => {
-  const { host } = await hostWith([GIT], { links: [{ target: 'long-named-web', alias: 'git.example' }] });
-  await start(host, 'long-named-web');
+test('private names do not count while the rules in labels are off', async () => {
+  const { options } = await hostWith([], { hosts: [{ name: 'git.example', address: 'host-gateway' }] });
+  const host = await appHost({}, undefined, { ...options, denials: undefined });
   await start(host, 'client', DENIES);
-  assert.equal(endpointsStatus(host.endpoints).state, 'ok');
-  await host.endpoints.rename('id-of-long-named-web', 'new');
-  assert.match(
-    endpointsStatus(host.endpoints).message,
-    /--link target long-named-web is stopped or renamed$/,
-  );
+  assert.deepEqual([host.datapath.owners.size, places(host)], [1, []]);
 });

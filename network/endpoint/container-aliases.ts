@@ -4,29 +4,30 @@
  * The datapath knows a container only by its identity. So the identity gets a label for each denied name or pattern that
  * matches a name of the container, and the denial selects that label. For example, a client has
  * `weir.egress-deny=*.corp.example:22`, and gitea has the alias git.corp.example. gitea then gets the label
- * `weir:alias=*.corp.example`, and the client is denied its port 22. A name that the client itself gives to gitea with
- * `--link` counts too.
+ * `weir:alias=*.corp.example`, and the client is denied its port 22. For the names that only the client has, see
+ * private-names.ts.
  *
  * Docker stores the aliases and links of `docker network connect` only after the endpoint has joined. Such an endpoint is "due"
- * until they are known.
+ * until they are known, and is "held" meanwhile: it has the identity `init`, whose traffic is denied.
  */
-import { Listeners } from '../../base/core/index.ts';
-import { ALIAS_LABEL } from '../../base/identity/index.ts';
-import { selectsName } from '../../policy/index.ts';
-import type { PrivateNames, Runtime } from './contract.ts';
+import { type Comparison, Listeners, withNetworkSuffix } from '../../base/core/index.ts';
+import { ALIAS_LABEL, RESERVED } from '../../base/identity/index.ts';
+import { matchingAliases } from '../../policy/index.ts';
+import type { Container, PrivateNames, Runtime } from './contract.ts';
 import { type Endpoint, endpointAddresses } from './endpoint.ts';
 import type { Networks } from './networks.ts';
-import { DeniedPrivateNames, joinedOnly } from './private-names.ts';
+import { DeniedPrivateNames, type PrivateNameOptions } from './private-names.ts';
+import { allFinished } from './steps.ts';
 import type { EndpointTable } from './table.ts';
 
-const PREFIX = `${ALIAS_LABEL}=`;
-/**
- * The pause between two attempts to read aliases is a tenth of the wait so far, within these limits. A denial misses the
- * aliases meanwhile, but Docker never stores those of some endpoints, such as one on docker_gwbridge.
- */
+/** The pause between two attempts to read aliases is a tenth of the wait so far, within these limits. */
 const [MIN_PAUSE_MS, MAX_PAUSE_MS] = [10, 60_000];
+/** The longest time for which an endpoint is held. Docker's files may be unreadable, which the status reports. */
+const MAX_HELD_MS = 10_000;
+/** Docker never stores an endpoint on this bridge, and resolves no name there. */
+const GATEWAY_BRIDGE = 'docker_gwbridge';
 
-export interface AliasOptions {
+export interface AliasOptions extends PrivateNameOptions {
   runtime: Pick<Runtime, 'aliasesOf' | 'privateNamesOf'>;
   networks: Pick<Networks, 'findAny'>;
   /** Returns the labels `weir:alias=NAME` that rules need. Default: none. */
@@ -37,11 +38,17 @@ export interface AliasOptions {
 /** Computes the identity of the container in a sandbox again. */
 type Update = (sandbox: string | undefined) => Promise<void>;
 
+interface Due {
+  since: number;
+  /** A `late` endpoint is still joining, and will be held. An `open` one has its identity meanwhile. */
+  state: 'late' | 'held' | 'open';
+}
+
 interface KnownNames {
   /** An endpoint's DNS names in lower case: the container's name, short ID and aliases, also as NAME.NETWORK. */
   names: string[];
-  /** Whether a text is one of them, or the full ID, which a link can have. */
-  has: (name: string) => boolean;
+  /** What else can stand for the container in `--link` and `--add-host`: its full ID, and the endpoint's addresses. */
+  others: string[];
   network: string;
   isComplete: boolean;
 }
@@ -52,43 +59,96 @@ export class ContainerAliases {
   readonly #options: AliasOptions;
   readonly #table: Pick<EndpointTable, 'all'>;
   readonly #update: Update;
-  /** The due endpoints, with the time since when they are. */
-  readonly #due = new Map<Endpoint, number>();
+  readonly #due = new Map<Endpoint, Due>();
   readonly #private: DeniedPrivateNames;
 
   constructor(options: AliasOptions, table: Pick<EndpointTable, 'all'>, update: Update) {
     this.#options = options;
     this.#table = table;
     this.#update = update;
-    this.#private = new DeniedPrivateNames(options.runtime);
+    this.#private = new DeniedPrivateNames(options);
   }
 
-  /** Warnings about entries of `weir.egress-deny` that miss a name. */
+  /** Warnings about running containers whose denials cannot follow a name of `--add-host`. */
   get warnings(): string[] {
-    return this.#private.warnings((target) => this.#table.all().some((each) => this.#read(each).has(target)));
+    return [...new Set(this.#joined().flatMap((each) => this.#private.warningsOf(each)))];
   }
 
-  /** Returns the alias labels that match a name of the endpoint. They are taken from `labels`, by default all in use. */
-  labelsOf(endpoint: Endpoint, labels = this.#options.aliasLabels?.() ?? []): string[] {
-    const wanted = labels.filter((label) => label.startsWith(PREFIX));
-    if (wanted.length === 0) return [];
-    const { names, has, isComplete } = this.#read(endpoint);
-    if (!isComplete && !this.#due.has(endpoint)) {
-      this.#due.set(endpoint, this.#options.now());
-      this.onDue.emit();
+  /** The check that finds addresses of `--add-host` which this host or a service has gained or lost. */
+  get comparison(): Comparison {
+    const outdated = (): Endpoint[] => this.#joined().filter((each) => this.#private.isOutdated(each));
+    return {
+      name: 'the denied names of --add-host',
+      differences: () =>
+        outdated().map(({ container }) => `a denied address of ${container?.name} has moved: restart it`),
+      repair: async () => {
+        for (const endpoint of outdated()) {
+          await this.prepare(endpoint);
+          await this.#update(endpoint.sandbox);
+        }
+      },
+      isVital: true,
+    };
+  }
+
+  /** Throws UserError POLICY_LABEL_INVALID if a container must not start, because a denial could not hold. */
+  check(container: Container | undefined): void {
+    this.#private.check(container);
+  }
+
+  /** Checks and prepares a new endpoint, and notes whether Docker has stored it. Rejects as `check`. */
+  async join(endpoint: Endpoint): Promise<void> {
+    this.check(endpoint.container);
+    // This comes before the links are read, because Docker may store them at any moment.
+    if (this.#options.aliasLabels?.().length) {
+      const { network, isComplete } = this.#read(endpoint);
+      const isLate = network !== GATEWAY_BRIDGE && !endpoint.container?.networks.includes(network);
+      if (!isComplete) this.#noteDue(endpoint, isLate ? 'late' : 'open');
     }
-    const linked = this.#private.labelsFor(has);
-    return wanted.filter(
-      (label) =>
-        linked.includes(label) || names.some((name) => selectsName(label.slice(PREFIX.length), name)),
-    );
+    await this.prepare(endpoint);
+  }
+
+  /** Reads the private names of an endpoint's container. Call it before the identity is computed. */
+  prepare(endpoint: Endpoint): Promise<void> {
+    return this.#private.read(endpoint);
+  }
+
+  /** Returns the labels that an endpoint adds to its container's identity. */
+  labelsOf(endpoint: Endpoint): string[] {
+    const wanted = this.#options.aliasLabels?.() ?? [];
+    return [...this.aliasLabelsOf(endpoint, wanted), ...this.#private.labelsOf(endpoint)];
+  }
+
+  /** Returns the alias labels among `labels` that match a name of the endpoint. */
+  aliasLabelsOf(endpoint: Endpoint, labels: readonly string[]): string[] {
+    if (!labels.some((label) => label.startsWith(`${ALIAS_LABEL}=`))) return [];
+    const { names, others, isComplete } = this.#read(endpoint);
+    if (!isComplete && !this.#due.has(endpoint)) this.#noteDue(endpoint, 'open');
+    return matchingAliases(labels, names, others);
+  }
+
+  /**
+   * Holds an endpoint that Docker has not stored. Call it at the end of the join, before the container gets the interface.
+   * The endpoint has had its real identity by then, so other hosts know its denials, and errors have reached the user.
+   */
+  async hold(endpoint: Endpoint): Promise<void> {
+    const due = this.#due.get(endpoint);
+    if (due?.state !== 'late') return;
+    due.state = 'held';
+    await this.#update(endpoint.sandbox);
+  }
+
+  isHeld(endpoint: Endpoint): boolean {
+    return this.#due.get(endpoint)?.state === 'held';
   }
 
   /** Returns an address of each endpoint that has a DNS name, which is in lower case. */
   addressesOf(name: string): { network: string; address: string }[] {
-    return this.#table.all().flatMap((endpoint) => {
-      const { has, network } = this.#read(endpoint);
-      return has(name) ? { network, address: endpointAddresses(endpoint)[0]! } : [];
+    return this.#joined().flatMap((endpoint) => {
+      const { names, others, network } = this.#read(endpoint);
+      return [...names, ...others].includes(name)
+        ? { network, address: endpointAddresses(endpoint)[0]! }
+        : [];
     });
   }
 
@@ -96,41 +156,48 @@ export class ContainerAliases {
     return this.#options.runtime.privateNamesOf?.(containerId);
   }
 
-  /** Reads the private names of an endpoint's container. Call it for all restored endpoints before any gets its identity. */
-  restore(endpoint: Endpoint): void {
-    this.#private.read(endpoint);
-  }
-
-  /** Reads the private names of an endpoint's container, and updates the identities of the linked containers. */
-  async followLinks(endpoint: Endpoint): Promise<void> {
-    if (!this.#private.read(endpoint)) return;
-    for (const each of this.#table.all())
-      if (this.labelsOf(each).length > 0) await this.#update(each.sandbox);
-  }
-
   /** Updates the identities of the due endpoints. Resolves to the time until the next call, if one is needed. */
   async retry(): Promise<number | undefined> {
-    for (const [endpoint] of joinedOnly(this.#due)) {
-      if (!this.#read(endpoint).isComplete) continue;
-      await this.#update(endpoint.sandbox);
-      await this.followLinks(endpoint);
-      this.#due.delete(endpoint);
-    }
+    await allFinished([...this.#due].map(([endpoint, due]) => this.#retryOne(endpoint, due)));
     if (this.#due.size === 0) return undefined;
-    const waited = this.#options.now() - Math.max(...this.#due.values());
+    const waited = this.#options.now() - Math.max(...[...this.#due.values()].map(({ since }) => since));
     return Math.min(Math.max(waited / 10, MIN_PAUSE_MS), MAX_PAUSE_MS);
   }
 
-  #read({ container, networkId: id, state }: Endpoint): KnownNames {
+  async #retryOne(endpoint: Endpoint, due: Due): Promise<void> {
+    if (endpoint.state === 'left') this.#due.delete(endpoint);
+    if (endpoint.state !== 'joined') return;
+    const { isComplete } = this.#read(endpoint);
+    const isOverdue =
+      endpoint.owner?.identity === RESERVED.init && this.#options.now() - due.since >= MAX_HELD_MS;
+    if (!isComplete && !isOverdue) return;
+    await this.prepare(endpoint);
+    due.state = 'open';
+    await this.#update(endpoint.sandbox);
+    if (isComplete) this.#due.delete(endpoint);
+  }
+
+  #noteDue(endpoint: Endpoint, state: Due['state']): void {
+    this.#due.set(endpoint, { since: this.#options.now(), state });
+    this.onDue.emit();
+  }
+
+  #joined(): Endpoint[] {
+    return this.#table.all().filter(({ state }) => state === 'joined');
+  }
+
+  #read(endpoint: Endpoint): KnownNames {
+    const { container, networkId: id } = endpoint;
     const network = this.#options.networks.findAny(id)?.name;
     // When the container or the network's name becomes known, the identity is computed again anyway.
-    if (container === undefined || network === undefined || state !== 'joined')
-      return { names: [], has: () => false, network: '', isComplete: true };
+    if (container === undefined || network === undefined)
+      return { names: [], others: [], network: '', isComplete: true };
     const aliases = this.#options.runtime.aliasesOf(container.id, { id, name: network });
-    const names = [container.name, container.id.slice(0, 12), ...(aliases ?? [])]
-      .flatMap((name) => [name, `${name}.${network}`])
-      .map((name) => name.toLowerCase());
-    const has = (name: string): boolean => name === container.id || names.includes(name);
-    return { names, has, network, isComplete: aliases !== undefined };
+    return {
+      names: withNetworkSuffix([container.name, container.id.slice(0, 12), ...(aliases ?? [])], network),
+      others: [container.id, ...endpointAddresses(endpoint)],
+      network,
+      isComplete: aliases !== undefined,
+    };
   }
 }

@@ -12,23 +12,12 @@
  * endpoints of web get a new identity with the label `weir:network=back`. If weir cannot learn a new container's labels
  * in time, the container starts with the placeholder identity `init`, and `resolve` sets the real one later.
  */
-import { BugError, KeyedLock, Listeners, type Log, UserError } from '../../base/core/index.ts';
+import { BugError, KeyedLock, Listeners, UserError } from '../../base/core/index.ts';
 import type { Attachment } from '../datapath/index.ts';
-import { type AliasOptions, ContainerAliases } from './container-aliases.ts';
+import { ContainerAliases } from './container-aliases.ts';
 import { ContainerFinder } from './container-finder.ts';
 import { ContainerRoutes, type FamilyRouting } from './container-routes.ts';
-import type {
-  Container,
-  EndpointDatapath,
-  EndpointFacts,
-  IdentitySource,
-  LabelFilter,
-  Membership,
-  PodFacts,
-  Records,
-  Runtime,
-  SandboxRouting,
-} from './contract.ts';
+import type { Container, EndpointFacts, PodFacts } from './contract.ts';
 import {
   endpointAddresses,
   type Endpoint,
@@ -42,36 +31,13 @@ import {
   endpointView,
   isOnWeirNetwork,
 } from './endpoint.ts';
-import type { Networks } from './networks.ts';
+import type { EndpointsOptions } from './options.ts';
 import { portsOn, PublishedPorts } from './published-ports.ts';
 import type { EndpointRequest, JoinRequest, PublishRequest } from './requests.ts';
-import { formerHolder, requireSpace, Sandboxes, listSandboxes, type SandboxOptions } from './sandboxes.ts';
+import { formerHolder, requireSpace, Sandboxes, listSandboxes } from './sandboxes.ts';
 import { ServiceMembership } from './service-membership.ts';
 import { allFinished, Steps } from './steps.ts';
 import { EndpointTable } from './table.ts';
-
-export interface EndpointsOptions extends Pick<SandboxOptions, 'allowIn' | 'addressLabels' | 'guestLabels'> {
-  runtime: Pick<Runtime, 'containerIn' | 'identify'> & AliasOptions['runtime'];
-  log: Log;
-  records: Records;
-  networks: Networks;
-  datapath: EndpointDatapath;
-  identities: IdentitySource;
-  filter: LabelFilter;
-  routing: SandboxRouting;
-  /** Whether the network namespace of a sandbox still exists. Default: it does. */
-  hasNamespace?: (sandbox: string) => boolean;
-  meshRanges?: () => readonly string[];
-  /** Monotonic milliseconds. */
-  now: () => number;
-  /** Receives the containers that join and leave networks, for services. */
-  membership?: Membership;
-  /** Whether the name of a container is part of its identity. Default: never. */
-  hasName?: (name: string) => boolean;
-  aliasLabels?: AliasOptions['aliasLabels'];
-  /** Called for each address when its container is known. */
-  onOwner?: (address: string, container: { id: string; name: string }) => void;
-}
 
 /** The interface of an endpoint that has joined, and the routes that the runtime has to add to its container. */
 export interface Joined {
@@ -201,7 +167,7 @@ export class Endpoints {
         `restore endpoint ${endpoint.key}`,
         async () => {
           this.#reportOwner(endpoint);
-          this.aliases.restore(endpoint);
+          await this.aliases.prepare(endpoint);
           await this.#attach(endpoint);
           await this.#options.datapath.restorePorts(endpoint.key, endpoint.ports);
           if (endpoint.state === 'joined') await this.#services.join(endpoint);
@@ -291,7 +257,7 @@ export class Endpoints {
   async updateNames(names: readonly string[]): Promise<void> {
     const isNamed = (endpoint: Endpoint): boolean =>
       onDemandIdentityNames(endpoint.container).some((name) => names.includes(name)) ||
-      this.aliases.labelsOf(endpoint, names).length > 0;
+      this.aliases.aliasLabelsOf(endpoint, names).length > 0;
     for (const sandbox of listSandboxes(this.#table.all().filter(isNamed))) await this.#updateOwners(sandbox);
   }
 
@@ -438,6 +404,7 @@ export class Endpoints {
     await this.#steps.withRollback(
       async () => {
         await this.#services.join(endpoint);
+        await this.aliases.join(endpoint);
         await this.#sandboxLocks.run(sandbox, () => {
           this.#addToSandbox(endpoint, sandbox);
           return allFinished([
@@ -445,7 +412,7 @@ export class Endpoints {
             this.#table.persist(endpoint),
           ]);
         });
-        await this.aliases.followLinks(endpoint);
+        await this.aliases.hold(endpoint);
       },
       () => this.#undoJoin(endpoint, sandbox),
     );
@@ -497,8 +464,8 @@ export class Endpoints {
       () => this.#services.join(endpoint),
       [endpoint],
     );
+    await this.aliases.prepare(endpoint);
     await this.#updateOwners(endpoint.sandbox);
-    await this.aliases.followLinks(endpoint);
     await this.#updateRoutes(endpoint.sandbox);
     await this.#table.persist(endpoint);
   }

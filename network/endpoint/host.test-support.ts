@@ -18,7 +18,8 @@ import type {
   Records,
   SandboxRouting,
 } from './contract.ts';
-import { Endpoints, type EndpointsOptions } from './endpoints.ts';
+import { Endpoints } from './endpoints.ts';
+import type { EndpointsOptions } from './options.ts';
 import { Networks } from './networks.ts';
 import type { EndpointAddresses, NetworkOptions } from './requests.ts';
 

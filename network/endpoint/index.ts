@@ -21,7 +21,8 @@ export type {
 } from './contract.ts';
 export type { FamilyRouting } from './container-routes.ts';
 export type { EndpointState, EndpointView } from './endpoint.ts';
-export { Endpoints, type EndpointsOptions, type Joined } from './endpoints.ts';
+export { Endpoints, type Joined } from './endpoints.ts';
+export type { EndpointsOptions } from './options.ts';
 export { guestLabels, Guests, type ListedGuest } from './guests.ts';
 export { guestsStatus } from './guests-status.ts';
 export * from './image-labels.ts';

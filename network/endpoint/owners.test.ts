@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { Owner } from '../datapath/index.ts';
 import { assertEmpty } from './assert-empty.test-support.ts';
 import type { Container } from './contract.ts';
-import type { EndpointsOptions } from './endpoints.ts';
+import type { EndpointsOptions } from './options.ts';
 import { appHost, containerOf, type FakeHost, restarted } from './host.test-support.ts';
 
 const APP = 'weir:network=app';

@@ -1,73 +1,115 @@
 /**
- * Tracks the names that a container both denies in `weir.egress-deny` and defines for itself, with `--link` or
- * `--add-host`. No DNS server sees such a name. A link leads to a container, whose identity then gets the label of the
- * denial (container-aliases.ts). A fixed address may lead anywhere, so the status warns instead.
+ * Lets `weir.egress-deny` hold for the names that a container defines for itself, with `--add-host` or `--link`. No DNS
+ * server sees such a name. So the container's identity gets a label for each place to which a denied one leads
+ * (policy/declared/denied-places.ts).
+ *
+ * This host and services forward their ports to other ports of containers, and the datapath checks only where a
+ * connection ends. A denial cannot follow that, so a container with such an address for a denied name does not start. One
+ * that already runs is denied all hosts and containers.
  */
-import { ALIAS_LABEL } from '../../base/identity/index.ts';
-import { denialsAtContainer, DENY_KEY } from '../../policy/index.ts';
-import type { PrivateNames, Runtime } from './contract.ts';
+import { addressBytes, addressFromBytes, tryAddress, UserError } from '../../base/core/index.ts';
+import {
+  type NameDenial,
+  denialsAtContainer,
+  DENY_KEY,
+  DOCKER_HOST,
+  placeLabel,
+} from '../../policy/index.ts';
+import type { Container, PrivateNames, Runtime } from './contract.ts';
 import type { Endpoint } from './endpoint.ts';
 
-/** Whether a link's target, in lower case, is some container. */
-type IsTarget = (target: string) => boolean;
+export interface PrivateNameOptions {
+  runtime: Pick<Runtime, 'privateNamesOf'>;
+  /** Undefined if the rules in labels are off. */
+  denials?: PlaceSources | undefined;
+}
+
+interface PlaceSources {
+  /** Whether an address belongs to this host or to a service. */
+  isForwarded: (address: string) => boolean;
+  /** Resolves when the containers that the rules of these identity labels select have their alias labels. */
+  use: (labels: readonly string[]) => Promise<void>;
+}
+
+/** What the private names of a container mean for its denials. */
+interface Effect {
+  labels: string[];
+  /** A line for each denial that cannot follow its name. */
+  conflicts: string[];
+}
+
+const NO_EFFECT: Effect = { labels: [], conflicts: [] };
+const REMEDY = 'remove that --add-host, or deny host:PORT or the container in place of the name';
 
 export class DeniedPrivateNames {
-  readonly #runtime: Pick<Runtime, 'privateNamesOf'>;
-  readonly #names = new Map<Endpoint, PrivateNames>();
+  readonly #options: PrivateNameOptions;
+  readonly #known = new WeakMap<Endpoint, Effect & { names: PrivateNames }>();
 
-  constructor(runtime: Pick<Runtime, 'privateNamesOf'>) {
-    this.#runtime = runtime;
+  constructor(options: PrivateNameOptions) {
+    this.#options = options;
   }
 
-  /** Reads the names of an endpoint's container. Returns whether it denies one of its links. */
-  read(endpoint: Endpoint): boolean {
-    const { container } = endpoint;
-    if (container?.labels[DENY_KEY] === undefined) return false;
-    const all = this.#runtime.privateNamesOf?.(container.id) ?? { links: [], hosts: [] };
-    const links = all.links.filter(({ alias }) => denials(endpoint, alias).length > 0);
-    const hosts = all.hosts.filter(({ name }) => denials(endpoint, name).length > 0);
-    if (links.length + hosts.length > 0) this.#names.set(endpoint, { links, hosts });
-    return links.length > 0;
+  /** Throws UserError POLICY_LABEL_INVALID if a denial of the container cannot follow one of its names. */
+  check(container: Container | undefined): void {
+    const [conflict] = this.#effect(container, this.#namesOf(container)).conflicts;
+    if (conflict !== undefined) throw new UserError('POLICY_LABEL_INVALID', conflict, { hint: REMEDY });
   }
 
-  /** Returns the labels that a container gets as the target of links. */
-  labelsFor(isTarget: IsTarget): string[] {
-    return joinedOnly(this.#names).flatMap(([client, { links }]) =>
-      links
-        .filter(({ target }) => isTarget(target.toLowerCase()))
-        .flatMap(({ alias }) => denials(client, alias).map(({ site }) => `${ALIAS_LABEL}=${site.name}`)),
+  /** Reads the names of an endpoint's container. Its identity has to be computed afterwards. */
+  async read(endpoint: Endpoint): Promise<void> {
+    const names = this.#namesOf(endpoint.container);
+    if (names === undefined) return;
+    const effect = this.#effect(endpoint.container, names);
+    await this.#options.denials?.use(effect.labels);
+    this.#known.set(endpoint, { ...effect, names });
+  }
+
+  labelsOf(endpoint: Endpoint): string[] {
+    return this.#known.get(endpoint)?.labels ?? [];
+  }
+
+  /** Whether an address of the container's names has become one of this host or of a service, or is none any more. */
+  isOutdated(endpoint: Endpoint): boolean {
+    const { names, labels = [] } = this.#known.get(endpoint) ?? {};
+    return this.#effect(endpoint.container, names).labels.join() !== labels.join();
+  }
+
+  warningsOf(endpoint: Endpoint): string[] {
+    const who = `${endpoint.container?.name} is cut off from hosts and containers, and cannot start again`;
+    return (this.#known.get(endpoint)?.conflicts ?? []).map((conflict) => `${who}: ${conflict} (${REMEDY})`);
+  }
+
+  #namesOf(container: Container | undefined): PrivateNames | undefined {
+    const { runtime, denials } = this.#options;
+    return denials && container?.labels[DENY_KEY] ? runtime.privateNamesOf?.(container.id) : undefined;
+  }
+
+  #effect(container: Container | undefined, names: PrivateNames | undefined): Effect {
+    if (names === undefined || names.links.length + names.hosts.length === 0) return NO_EFFECT;
+    const denialsOf = denialsAtContainer(container?.labels[DENY_KEY] ?? '');
+    const ofLinks = names.links.flatMap(({ alias, target }) =>
+      denialsOf(alias).map(({ site }) => placeLabel({ container: target.toLowerCase() }, site.text)),
     );
+    const ofHosts = names.hosts.flatMap((host) =>
+      denialsOf(host.name).map((each) => this.#atAddress(host, each)),
+    );
+    return {
+      labels: [...new Set([...ofLinks, ...ofHosts.flatMap(({ labels }) => labels)])],
+      conflicts: ofHosts.flatMap(({ conflicts }) => conflicts),
+    };
   }
 
-  /** Returns a warning for each name that a denial misses. On the web ports it misses none, because the proxy reads it. */
-  warnings(exists: IsTarget): string[] {
-    const warnings = joinedOnly(this.#names).flatMap(([client, { links, hosts }]) => {
-      const warn = (name: string, problem: string): string[] => {
-        const denial = denials(client, name).find(({ isWhole, needsAddress }) => isWhole || needsAddress);
-        return denial
-          ? [`${client.container?.name}: ${DENY_KEY} "${denial.site.text}" misses ${name}, ${problem}`]
-          : [];
-      };
-      const fixed =
-        'which has a fixed address: remove that --add-host, or replace the entry by the host, container or address';
-      const lost = links.filter(({ target }) => !exists(target.toLowerCase()));
-      return [
-        ...hosts.flatMap(({ name }) => warn(name, fixed)),
-        ...lost.flatMap(({ target, alias }) =>
-          warn(alias, `whose --link target ${target} is stopped or renamed`),
-        ),
-      ];
-    });
-    return [...new Set(warnings)];
+  #atAddress({ name, address: text }: PrivateNames['hosts'][number], denial: NameDenial): Effect {
+    const { site, isWhole, needsAddress } = denial;
+    // Docker's word `host-gateway` is no address. An IPv4-mapped address becomes the IPv4 address that packets have.
+    const written = tryAddress(text);
+    const address = written && addressFromBytes(addressBytes(written));
+    if (address !== undefined && this.#options.denials?.isForwarded(address) !== true)
+      return { labels: [placeLabel({ address }, site.text)], conflicts: [] };
+    // In every rule, Docker's name for the host means the peer `host`. On the web ports, the proxy reads the name.
+    if (name.toLowerCase() === DOCKER_HOST || !(isWhole || needsAddress))
+      return { labels: [placeLabel('host', site.text)], conflicts: [] };
+    const conflict = `label ${DENY_KEY} "${site.text}" cannot hold for ${name}, to which --add-host gives an address of this host or of a service`;
+    return { labels: [placeLabel('cluster', site.text)], conflicts: [conflict] };
   }
-}
-
-function denials({ container }: Endpoint, name: string): ReturnType<typeof denialsAtContainer> {
-  return denialsAtContainer(container?.labels[DENY_KEY] ?? '', name.toLowerCase());
-}
-
-/** Deletes the endpoints that have left their containers, and returns the other entries. */
-export function joinedOnly<Value>(map: Map<Endpoint, Value>): [Endpoint, Value][] {
-  for (const endpoint of map.keys()) if (endpoint.state !== 'joined') map.delete(endpoint);
-  return [...map];
 }

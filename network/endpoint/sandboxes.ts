@@ -91,12 +91,11 @@ export class Sandboxes {
     };
     // A port of a bridge leads only to that bridge, so a container can be on any number of them.
     const noWorld = networks.every((network) => network.internal);
-    for (const [at, member] of members.entries())
-      await this.#updateOne(
-        member,
-        labels,
-        member.port ? { groups: [networks[at]!.group], noWorld } : shared,
-      );
+    for (const [at, member] of members.entries()) {
+      const fields = member.port ? { groups: [networks[at]!.group], noWorld } : shared;
+      if (this.#aliases.isHeld(member)) await this.#updateOne(member, undefined, { ...fields, groups: [] });
+      else await this.#updateOne(member, labels, fields);
+    }
   }
 
   /** Returns undefined while the container or the name of one of its networks is unknown. */

@@ -85,6 +85,13 @@ export const endpointsSubsystem = defineSubsystem({
       ),
       hasName: (name) => policyLabels.hasName(name),
       aliasLabels: () => policyLabels.aliasLabels,
+      denials:
+        config.policyLabels === 'off'
+          ? undefined
+          : {
+              isForwarded: (address) => isForwarded(datapath, address),
+              use: (labels) => policyLabels.use(policyLabels.rulesOf(labels)),
+            },
       allowIn: (sandbox) => extensions.allowIn.value?.(sandbox),
       addressLabels: (labels, addresses) =>
         extensions.addressLabels.flatMap((find) => find(labels, addresses)),
@@ -99,12 +106,20 @@ export const endpointsSubsystem = defineSubsystem({
       endpoints,
       sourceClaims,
       status: { endpoints: () => endpointsStatus(endpoints) },
-      comparisons: compareMaps(datapath),
+      comparisons: [...compareMaps(datapath), endpoints.aliases.comparison],
       restore: () => datapath.restoreEndpoints(() => endpoints.restore()),
       ...retrying(endpoints, inputs.supervisor),
     };
   },
 });
+
+/** Whether connections to an address may be forwarded to containers, as those to this host and to services are. */
+function isForwarded({ ipcache: { sources }, balancer }: Datapath, address: string): boolean {
+  const ofServices = balancer
+    .list()
+    .flatMap(({ addresses, external = [] }) => [...addresses, ...external.map((each) => each.address)]);
+  return [...sources.host, ...sources.floating, ...ofServices].includes(address);
+}
 
 /** Returns the steps of two tasks, which run only while a container lacks its routes or its aliases. */
 function retrying(endpoints: Endpoints, supervisor: Supervisor): Pick<Subsystem, 'serve' | 'close'> {

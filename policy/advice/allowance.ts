@@ -75,7 +75,7 @@ const OPENED_FOR_HIDDEN =
 export const NO_SSH =
   'no rule can limit a push over SSH, so git has to use HTTPS, as it does with a --secret for this server';
 
-const DOCKER_HOST = 'host.docker.internal';
+export const DOCKER_HOST = 'host.docker.internal';
 const NO_DOCKER_HOST = {
   run: 'the lookup shows no port; for a server on the host, start the sandbox with --allow localhost:PORT',
   other: `the container needs --add-host ${DOCKER_HOST}:host-gateway and the entry host:PORT, or weir run --allow localhost:PORT`,

@@ -410,7 +410,7 @@ test('identities need the denied names, also those of weir protect, but not thos
 });
 
 test('the denials of a name are those that can concern a container', () => {
-  const found = denialsAtContainer('.a.io, b.io, git.a.io:443, *:22, host:80 DELETE', 'git.a.io');
+  const found = denialsAtContainer('.a.io, b.io, git.a.io:443, *:22, host:80 DELETE')('Git.a.io');
   assert.deepEqual(
     found.map(({ site }) => site.text),
     ['.a.io', 'git.a.io:443'],

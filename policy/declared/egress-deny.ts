@@ -50,6 +50,7 @@ const AFTER_REPOSITORY =
   /(?:\\?\/(?:git-\w+-pack|info\/refs|\.[*+])?)?(?<!\\)\$?$|\\?\/git-receive-pack(?=[|)])/g;
 
 type Labels = Readonly<Record<string, string>>;
+export type NameDenial = NonNullable<Rule['denies']>;
 type Denial = Pick<Rule, 'egressDeny' | 'denies'>;
 
 /** Returns the identity label for the labels of a container, if they deny something. */
@@ -244,6 +245,24 @@ export function aliasSelectors(rule: Rule): LabelSelector[] {
 }
 
 /**
+ * Returns the labels `weir:alias=…` among `labels` that a container gets. Patterns match its `names`, which are in lower
+ * case. `others`, such as its addresses, match only as a whole.
+ */
+export function matchingAliases(
+  labels: readonly string[],
+  names: readonly string[],
+  others: readonly string[],
+): string[] {
+  return labels.filter((label) => {
+    const value = label.slice(ALIAS_LABEL.length + 1);
+    return (
+      label.startsWith(`${ALIAS_LABEL}=`) &&
+      (others.includes(value) || names.some((name) => selectsName(value, name)))
+    );
+  });
+}
+
+/**
  * Whether a rule denies its requests at this host and the cluster's other hosts, whatever name the client sends. A name may
  * lead there, but their addresses never get the identity of a name.
  */
@@ -331,9 +350,10 @@ export function narrowDenials(text: string, allowed: readonly string[]): string[
   });
 }
 
-/** Returns the denials in the label's value that concern a container or a host with this name, which is in lower case. */
-export function denialsAtContainer(text: string, name: string): NonNullable<Rule['denies']>[] {
-  return denyRules(text, undefined)
-    .filter((rule) => aliasSelectors(rule).length > 0)
-    .flatMap(({ denies }) => (denies && selectsName(denies.site.name, name) ? denies : []));
+/** Returns a function that finds the denials in the label's value which concern a container or a host with a name. */
+export function denialsAtContainer(text: string): (name: string) => NameDenial[] {
+  const all = denyRules(text, undefined).flatMap(
+    (rule) => (aliasSelectors(rule).length > 0 && rule.denies) || [],
+  );
+  return (name) => all.filter(({ site }) => selectsName(site.name, name.toLowerCase()));
 }

@@ -176,16 +176,16 @@ traces.test(
     const near = await start(host, 'near', { network, flags: alias('near.corp.example') });
     const far = await start(other, 'far', { network, flags: alias('far.corp.example') });
     const linked = await start(host, 'linked', { network });
+    const fixed = await start(other, 'fixed', { network });
     const labels = ['weir.egress-deny=*.corp.example:81'];
     await start(host, 'client', {
       network,
       labels,
-      flags: ['--link', 'linked:link.corp.example', '--add-host', `fixed.example:${near}`],
+      flags: ['--link', 'linked:link.corp.example', '--add-host', `fixed.corp.example:${fixed}`],
     });
     const isClosed = (address: string): Promise<boolean> => isDropped(host, 'client', address, 81);
-    assert.deepEqual([await isClosed(near), await isClosed(linked)], [true, true]);
-    await until('the other host has heard of the denial', () => isClosed(far));
-    for (const name of ['near.corp.example', 'far.corp.example', 'link.corp.example', 'fixed.example']) {
+    for (const address of [far, fixed, near, linked]) assert.ok(await isClosed(address), address);
+    for (const name of ['near.corp.example', 'far.corp.example', 'link.corp.example', 'fixed.corp.example']) {
       await until(`${name} answers on port 80`, () => reaches(host, 'client', name));
       const verdict = async (from: string, port: string): Promise<string> =>
         (await trace(host, from, name, '--dport', port)).verdict;
@@ -200,15 +200,71 @@ traces.test(
     await start(host, 'late', { network: 'bridge' });
     await host.docker('network', 'connect', '--alias', 'late.corp.example', network, 'late');
     const late = await addressOf(host, 'late', network);
-    await until('the late alias is denied', () => isClosed(late));
+    assert.ok(await isClosed(late));
+    await until('its other port answers', () => reaches(host, 'client', late));
     await host.docker('network', 'connect', 'bridge', 'client');
     await host.docker('network', 'disconnect', network, 'client');
     await host.docker('network', 'connect', '--link', 'tool:tool.corp.example', network, 'client');
     const tool = await addressOf(host, 'tool', network);
-    await until('the late link is denied', () => isClosed(tool));
-    await Promise.all([remove(host, 'near', 'linked', 'client', 'late'), remove(other, 'far')]);
+    assert.ok(await isClosed(tool));
+    await until('the link answers on its other port', () => reaches(host, 'client', tool));
+    await Promise.all([remove(host, 'near', 'linked', 'client', 'late'), remove(other, 'far', 'fixed')]);
   },
 );
+
+traces.test('a denied name of --add-host holds at another host, and is refused at this one', async (host) => {
+  const options = (address: string) => ({
+    network: 'shop',
+    labels: ['weir.egress-deny=git.example:81'],
+    flags: ['--add-host', `git.example:${address}`],
+  });
+  const [own, ofOther] = ['192.168.80.1', '192.168.80.2'];
+  await start(other, 'gitea', { network: 'shop', labels: ['weir.service=git:22:80', 'weir.publish=81:22'] });
+  await until('the port is open', () => reaches(host, 'tool', ofOther, 81));
+  await start(host, 'client', options(ofOther));
+  assert.ok(await isDropped(host, 'client', ofOther, 81));
+  const service = (await host.weirJson<api.Service[]>('service', 'list')).find(({ name }) => name === 'git');
+  for (const address of ['host-gateway', own, service!.frontend.address]) {
+    await remove(host, 'client');
+    await assert.rejects(
+      start(host, 'client', options(address)),
+      /"git.example:81" cannot hold for git.example/,
+    );
+  }
+  await Promise.all([remove(host, 'client'), remove(other, 'gitea')]);
+});
+
+traces.test.long(
+  'a client does not start while the host of a denied alias cannot apply the denial',
+  async (host) => {
+    const address = await start(other, 'vault', {
+      network: 'shop',
+      flags: ['--network-alias', 'vault.example'],
+    });
+    const options = { network: 'shop', labels: ['weir.egress-deny=vault.example:81'] };
+    process.kill(other.agentPid, 'SIGSTOP');
+    try {
+      await assert.rejects(
+        start(host, 'client', options),
+        /host node2 has not applied weir.egress-deny to .* vault/,
+      );
+    } finally {
+      process.kill(other.agentPid, 'SIGCONT');
+    }
+    await remove(host, 'client');
+    await start(host, 'client', options);
+    assert.ok(await isDropped(host, 'client', address, 81));
+    await Promise.all([remove(host, 'client'), remove(other, 'vault')]);
+  },
+);
+
+traces.test('a port without a protocol is traced to a service that has it only for UDP', async (host) => {
+  await start(host, 'syslog', { network: 'shop', labels: ['weir.service=log:514/udp'] });
+  const { verdict, reason } = await trace(host, 'tool', 'service:log', '--dport', '514');
+  assert.equal(verdict, 'allowed');
+  assert.doesNotMatch(reason, /TCP is denied/);
+  await remove(host, 'syslog');
+});
 
 traces.test('an open connection ends when its server gets a denied name', async (host) => {
   const network = 'shop';

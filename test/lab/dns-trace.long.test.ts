@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { api } from '../../base/core/index.ts';
 import { allAdmitted, startBridged, turnBridges } from './bridge-lab.ts';
-import { reaches, remove, start } from './containers.ts';
+import { addressOf, reaches, remove, runArguments, start } from './containers.ts';
 import { isDropped } from './denials.ts';
 import { CONTAINER, dnsLab, HOST, NETWORK, SERVERS } from './dns-lab.ts';
 import { until } from './run.ts';
@@ -77,7 +77,7 @@ test('a trace to a name denies exactly the requests that fail', async (host) => 
   assert.deepEqual(wrong, []);
 });
 
-test("aliases and links are denied on Docker's bridges, and the status names what is missed", async (host) => {
+test("aliases, links and fixed addresses are denied on Docker's bridges", async (host) => {
   await host.docker('network', 'create', 'plain');
   await turnBridges(host, true);
   const aliased = await startBridged(host, 'aliased', {
@@ -85,25 +85,38 @@ test("aliases and links are denied on Docker's bridges, and the status names wha
     flags: ['--network-alias', 'a.lan'],
   });
   const linked = await startBridged(host, 'linked', { network: 'plain' });
+  const fixed = await startBridged(host, 'fixed', { network: 'bridge' });
   const legacy = await startBridged(host, 'legacy', { network: 'bridge' });
-  const flags = ['--link', 'legacy:b.lan', '--add-host', 'fixed.lan:host-gateway'];
+  const hosts = [`d.lan:${SERVERS.bind}`, `e.lan:${fixed}`].flatMap((each) => ['--add-host', each]);
+  const flags = ['--link', 'legacy:b.lan', ...hosts];
   await startBridged(host, 'client', { network: 'bridge', labels: ['weir.egress-deny=.lan:81'], flags });
   await host.docker('network', 'connect', '--link', 'linked:c.lan', 'plain', 'client');
   await allAdmitted(host);
   const trace = async (name: string, port: string): Promise<string> =>
     (await host.weirJson<api.TraceResult>('policy', 'trace', '-s', 'client', '-d', name, '--dport', port))
       .verdict;
-  for (const [name, address] of Object.entries({ 'a.lan': aliased, 'b.lan': legacy, 'c.lan': linked })) {
-    await until(`${name} is denied`, () => isDropped(host, 'client', address, 81));
-    assert.ok(await reaches(host, 'client', name), name);
+  const names = { 'c.lan': linked, 'a.lan': aliased, 'b.lan': legacy, 'd.lan': SERVERS.bind, 'e.lan': fixed };
+  for (const [name, address] of Object.entries(names)) {
+    assert.ok(await isDropped(host, 'client', address, 81), name);
+    await until(`${name} answers on port 80`, () => reaches(host, 'client', name));
     assert.deepEqual([await trace(name, '81/tcp'), await trace(name, '80/tcp')], ['denied', 'allowed'], name);
   }
-  assert.equal(await trace('fixed.lan', '81/tcp'), 'allowed');
-  const status = async (): Promise<string> => (await host.attemptWeir('status')).stdout;
-  assert.match(
-    await status(),
-    /client: weir.egress-deny ".lan:81" misses fixed.lan, which has a fixed address/,
-  );
+  // The link follows its target, which another container replaces under the former name.
   await host.docker('rename', 'legacy', 'renamed');
-  await until('the status counts the lost link', async () => /and 1 more like it/.test(await status()));
+  await host.docker('stop', '--time', '0', 'renamed');
+  await startBridged(host, 'legacy', { network: 'bridge' });
+  await host.docker('start', 'renamed');
+  const renamed = await addressOf(host, 'renamed', 'bridge');
+  for (const isRestarted of [false, true]) {
+    if (isRestarted) await host.docker('restart', '--time', '0', 'client');
+    await allAdmitted(host);
+    await until('the target answers', () => reaches(host, 'client', renamed));
+    assert.ok(await isDropped(host, 'client', renamed, 81));
+  }
+  assert.equal(await trace('b.lan', '81/tcp'), 'denied');
+  const toHost = ['--label', 'weir.egress-deny=.lan:81', '--add-host', 'f.lan:host-gateway'];
+  await host.docker('run', '-d', ...runArguments('refused', { network: 'bridge', flags: toHost }));
+  await until('the status names the container', async () =>
+    /refused.*cannot hold for f.lan/.test((await host.attemptWeir('status')).stdout),
+  );
 });

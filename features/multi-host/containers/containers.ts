@@ -30,6 +30,7 @@ import type { ServiceView } from '../../../network/service/index.ts';
 import { Announcements } from './announcements.ts';
 import type { ClusterContainersOptions } from './options.ts';
 import { RemoteContainers } from './remote-containers.ts';
+import { RemoteDenials } from './remote-denials.ts';
 import type { SharedContainer } from './shared-container.ts';
 
 /** The longest time for which the start of a container waits for the steps in `beforeStart`. */
@@ -53,6 +54,7 @@ export class ClusterContainers {
   readonly #records: SharedRecords<SharedContainer>;
   readonly #remote: RemoteContainers;
   readonly announcements: Announcements;
+  readonly denials: RemoteDenials;
   readonly own: OwnContainers;
   /**
    * Steps that run before a container on a cluster-wide network starts. The start waits for at most 200 ms. Background
@@ -86,6 +88,7 @@ export class ClusterContainers {
         this.#confirm();
       },
     });
+    this.denials = new RemoteDenials(options, this);
     this.own = new OwnContainers(options);
     this.#remote = new RemoteContainers({ ...options, isAbsent: (name, boot) => health.isLost(name, boot) });
     health.onChange.add(() => {
@@ -266,7 +269,8 @@ export class ClusterContainers {
       createEndpoint: (spec) => datapath.createEndpoint(spec),
       activateEndpoint: async (key, owner) => {
         // An endpoint without an owner is being activated for the first time, so its container is about to start.
-        if (endpoints.get(key)?.owner === undefined) await this.#caughtUp?.();
+        const isNew = endpoints.get(key)?.owner === undefined;
+        if (isNew) await this.#caughtUp?.();
         if (this.own.isShared(endpoints.get(key)?.networkId)) await this.#remote.pending;
         await datapath.activateEndpoint(key, owner);
         if (!this.#isOpen || !this.own.isShared(endpoints.get(key)?.networkId)) return;
@@ -274,6 +278,7 @@ export class ClusterContainers {
         await this.announcements.announce();
         const prepared = Promise.allSettled(this.beforeStart.map(async (prepare) => prepare()));
         await Promise.race([prepared, sleep(START_MS, undefined, { ref: false })]);
+        if (isNew) await this.denials.confirm(endpoints.get(key));
       },
       publishPorts: (key, ports) => datapath.publishPorts(key, ports),
       restorePorts: (key, ports) => datapath.restorePorts(key, ports),

@@ -4,7 +4,7 @@
  * a single change is applied on its own, and a change of all containers is applied in the background. A key such as
  * "b/10.77.0.2" has the name of the container's host and its address.
  */
-import { Backlog, describeError } from '../../../base/core/index.ts';
+import { Backlog, describeError, withNetworkSuffix } from '../../../base/core/index.ts';
 import { isPodName, NETWORK_LABEL } from '../../../base/identity/index.ts';
 import type { ServiceName } from '../../../network/datapath/index.ts';
 import type { ClusterContainersOptions } from './options.ts';
@@ -254,15 +254,12 @@ export class RemoteNames {
   }
 
   #remoteNames(container: SharedContainer, group: number): Name[] {
-    const id = isPodName(container.name) ? [] : (container.id ?? []);
-    const short = listShortNames(container)
-      .concat(id)
-      .map((text) => text.toLowerCase());
-    const qualified = short.map((name) => `${name}.${container.network.toLowerCase()}`);
-    return [...new Set([...short, ...qualified])].map((name) => {
+    const suffix = `.${container.network.toLowerCase()}`;
+    const names = new Set(listDnsNames(container));
+    return [...names].map((name) => {
       const key = `${group} ${name}`;
       const known = this.#names.get(key) ?? { name, group, addresses: new Set(), isQualified: false };
-      known.isQualified ||= qualified.includes(name);
+      known.isQualified ||= name.endsWith(suffix) && names.has(name.slice(0, -suffix.length));
       this.#names.set(key, known);
       return known;
     });
@@ -279,6 +276,12 @@ export class RemoteNames {
       this.#options.log.error('cannot update the name of a container on another host', { name, reason });
     }
   }
+}
+
+/** Returns all DNS names of a container, in lower case. */
+export function listDnsNames(container: SharedContainer): string[] {
+  const id = isPodName(container.name) ? [] : (container.id ?? []);
+  return withNetworkSuffix(listShortNames(container).concat(id), container.network);
 }
 
 /**

@@ -6,15 +6,13 @@
  * containers behind it. This file returns each possible receiver as a `Peer`: its identity and its labels. `datapath`
  * has the current containers, ports and services.
  */
-import { cidrContains, ipFamily, parseCidr, TCP } from '../../../base/core/index.ts';
+import { cidrContains, ipFamily, leadsToSender, parseCidr, TCP } from '../../../base/core/index.ts';
 import { type Datapath, isAuthenticated, type Owner } from '../../../network/datapath/index.ts';
 import { RESERVED } from '../../../base/identity/index.ts';
 import type { Peer } from '../../../policy/index.ts';
 
 const DNS_PORT = 53;
 const ANY = { 4: '0.0.0.0', 6: '::' } as const;
-/** Loopback and unspecified addresses. */
-const THIS_HOST = /^(127\.|0\.0\.0\.0$|::1?$)/;
 
 interface Target {
   address: string;
@@ -50,7 +48,7 @@ function serverTargets(
   to: string,
   protocol: 'tcp' | 'udp',
 ): Target[] {
-  const published = THIS_HOST.test(to) || ipcache.sources.host.includes(to);
+  const published = leadsToSender(to) || ipcache.sources.host.includes(to);
   const ports = (published ? publishedPorts.list() : []).filter(
     (each) =>
       each.protocol === protocol &&

@@ -4,7 +4,7 @@
  */
 import type { api } from '../../../base/core/index.ts';
 import { networkLabel } from '../../../base/identity/index.ts';
-import { listShortNames } from '../../multi-host/index.ts';
+import { listDnsNames } from '../../multi-host/index.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
 import { EndFinder } from './ends.ts';
 
@@ -44,9 +44,9 @@ function addressesNamed(
 ): { network: string; address: string }[] {
   const others = [...(containers?.others ?? [])].flatMap(([key, container]) => {
     const { network } = container;
-    const names = listShortNames(container).flatMap((each) => [each, `${each}.${network}`]);
-    const hasName = names.some((each) => each.toLowerCase() === name);
-    return hasName ? { network, address: key.slice(key.indexOf('/') + 1) } : [];
+    return listDnsNames(container).includes(name)
+      ? { network, address: key.slice(key.indexOf('/') + 1) }
+      : [];
   });
   return [...endpoints.aliases.addressesOf(name), ...others];
 }

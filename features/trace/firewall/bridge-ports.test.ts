@@ -63,7 +63,12 @@ function host({ labels = {}, rules = '[]', on = ['0.0.0.0', '::'] }: Setup): Mes
     },
     policy: { revision: 1 },
     networks: { list: none, bridges: () => [{ name: 'inner', internal: true }], isSpanned: () => false },
-    endpoints: { list: () => views },
+    endpoints: {
+      list: () => views,
+      aliases: {
+        privateNamesOf: () => ({ links: [], hosts: [{ name: 'Git.example', address: 'host-gateway' }] }),
+      },
+    },
     questions: { others: [] },
     requests: { limits: () => ({}) },
     mesh: {},
@@ -73,6 +78,7 @@ function host({ labels = {}, rules = '[]', on = ['0.0.0.0', '::'] }: Setup): Mes
 
 function party(text: string): api.TraceParty {
   if (text === 'host') return { labels: ['reserved:host'] };
+  if (text.endsWith('.example')) return { labels: [`fqdn:${text}`] };
   return text in CONTAINERS ? { endpoint: `container-name:${text}` } : { address: text };
 }
 
@@ -101,6 +107,7 @@ const CASES: [line: string, setup: Setup, expected: RegExp][] = [
   ['native web 80', admitting('weir:network=own'), /^denied.*hidden by Docker/],
   ['client host 8080', admitting('client'), /^denied.*hidden by Docker/],
   ['client host 8080', denying('{fromEndpoints: [{}]}'), /^denied.*between the two containers/],
+  ['client git.example 8080', admitting('client'), /^denied.*hidden by Docker/],
   ['far host 8080', denying('{fromEndpoints: [{}]}'), /^allowed/],
   ['host 127.0.0.1 8080', admitting('host'), /^denied.*hidden by Docker/],
   ['host 127.0.0.1 8080', { ...admitting('host'), on: ['127.0.0.1'] }, /^allowed.*of Docker/],

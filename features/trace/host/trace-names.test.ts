@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { api } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
-import { compile, DeclaredRules } from '../../../policy/index.ts';
+import { compile, DeclaredRules, parsePolicy } from '../../../policy/index.ts';
 import type { TraceSources } from '../sources.ts';
 import { traceHere } from './trace-here.ts';
 
@@ -16,6 +16,8 @@ interface Extras {
   /** Whether the name leads to this host. */
   isHost?: boolean;
   audit?: boolean;
+  /** Imported rules, as YAML. */
+  rules?: string;
   /** The destination, instead of the name. */
   to?: api.TraceParty;
 }
@@ -23,13 +25,12 @@ interface Extras {
 function traced(
   allowed: string,
   denied?: string,
-  { request, isBlocked, isHost, audit = false, to }: Extras = {},
+  { request, isBlocked, isHost, audit = false, to, rules = '[]' }: Extras = {},
 ): api.TraceResult {
   const labels = ['weir:network=app', `container:weir.egress=${allowed}`];
   if (denied !== undefined) labels.push(`weir:egress-deny=${denied}`);
-  const compiled = compile(
-    new DeclaredRules({ mode: 'on', checksServerNames: true, optionsOf: () => ({}) }).of(labels),
-  );
+  const declared = new DeclaredRules({ mode: 'on', checksServerNames: true, optionsOf: () => ({}) });
+  const compiled = compile([...parsePolicy(rules, 'f'), ...declared.of(labels)]);
   const sources = sketchOf<TraceSources>({
     labelsOf: (identity) => [identity === 1 ? 'reserved:host' : 'reserved:world'],
     config: { policyLabels: 'on' },
@@ -125,4 +126,13 @@ test('a name that leads to the host is denied if the proxy or the lookup refuses
   assert.match(reason, /^api.example does not resolve, because "api.example:22" .* its address 203.0.113.7/);
   assert.notEqual(atHost(`${NAME}:22`, true).verdict, 'denied');
   assert.equal(traced(`${NAME}:80`, `${NAME}:22`).verdict, 'redirected');
+});
+
+test('a request for an allowed name has that Host at the address of the name too', () => {
+  const verdictFor = (host: string): string => {
+    const toPorts = `[{ports: [{port: "80", protocol: TCP}], rules: {http: [{host: ${host}}]}}]`;
+    const rules = `[{endpointSelector: {}, egress: [{toEntities: [host], toPorts: ${toPorts}}]}]`;
+    return traced(`${NAME}:80`, undefined, { isHost: true, rules, request: { path: '/' } }).verdict;
+  };
+  assert.deepEqual([NAME, 'other.example'].map(verdictFor), ['allowed', 'denied']);
 });

@@ -174,6 +174,25 @@ export const FEATURES: readonly Feature[] = [
     },
   },
   {
+    name: 'denied names of containers',
+    containers: {
+      gitea: { host: 1, flags: ['--network-alias', 'git.corp.test'] },
+      builder: {
+        host: 0,
+        labels: ['weir.egress-deny=*.corp.test:81'],
+        flags: ['--link', 'near:link.corp.test'],
+      },
+    },
+    allows: {
+      'another port of the alias': passes('builder', 'http://git.corp.test/'),
+      'the port from another client': passes('near', 'http://git.corp.test:81/'),
+    },
+    denies: {
+      'an alias on the other host': fails('builder', 'http://{gitea}:81/'),
+      'a link': fails('builder', 'http://{near}:81/'),
+    },
+  },
+  {
     name: 'presets',
     prepare: ({ hosts }) => writePreset(hosts[1], 'docs', 'docs.example:443 GET|HEAD'),
     containers: { reader: { host: 1, labels: ['weir.egress=@docs, @pypi'], flags: ['--volume', BUNDLE] } },

@@ -1,0 +1,77 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { RESERVED } from '../../base/identity/index.ts';
+import { containerNamesIn } from '../report/rule-report.ts';
+import { Container } from '../resolve/container.test-support.ts';
+import { decide } from '../resolve/decide.ts';
+import { type Place, placeLabel, placeRules } from './denied-places.ts';
+
+const container = (id: number, ...labels: string[]) => ({ id, labels: [...labels, 'weir:network=front'] });
+const PEERS = {
+  host: { id: RESERVED.host, labels: ['reserved:host'] },
+  web: container(300, 'weir:alias=web'),
+  fixed: container(301, 'weir:alias=10.210.0.9'),
+  other: container(302),
+};
+
+/** Returns the peers and ports that a container with these labels is denied. */
+function denied(
+  labels: string[],
+  targets = ['22', '23', '443', '443/17'],
+  mode: 'on' | 'off' = 'on',
+): string[] {
+  const { entries } = new Container(labels, { mode }).resolve(PEERS.web, PEERS.fixed, PEERS.other);
+  return Object.entries(PEERS).flatMap(([name, peer]) => {
+    const ports = targets.filter((target) => {
+      const [port, protocol = 6] = target.split('/').map(Number);
+      return (
+        decide(entries, { direction: 'egress', peer, sameNetwork: true, protocol, port: port! }).verdict ===
+        'deny'
+      );
+    });
+    return ports.length === 0 ? [] : `${name} ${ports.join(' ')}`;
+  });
+}
+
+test("a place is denied on the entry's ports, except where the proxy decides", () => {
+  const at = (place: Place, entry: string): string[] => denied([placeLabel(place, entry)]);
+  assert.deepEqual(at({ container: 'web' }, 'a.io:22'), ['web 22']);
+  assert.deepEqual(at({ address: '10.210.0.9' }, '.a.io'), ['fixed 22 23 443/17']);
+  assert.deepEqual(at('host', 'a.io:443 PUT /a'), ['host 443/17']);
+  assert.deepEqual(denied([placeLabel('host', 'a.io')], undefined, 'off'), []);
+});
+
+test('an external address is denied, and no other', () => {
+  const client = new Container(
+    ['192.0.2.7', '2001:db8::7'].map((address) => placeLabel({ address }, 'a.io:22')),
+  );
+  assert.equal(
+    client.reached('192.0.2.7:22 192.0.2.7:23 192.0.2.8:22 2001:db8::7:22 2001:db8::8:22'),
+    '192.0.2.7:23 192.0.2.8:22 2001:db8::8:22',
+  );
+});
+
+test('the place cluster is all hosts and containers on all ports', () => {
+  assert.deepEqual(
+    denied([placeLabel('cluster', 'a.io:22')], ['23']),
+    Object.keys(PEERS).map((name) => `${name} 23`),
+  );
+  assert.equal(new Container([placeLabel('cluster', 'a.io:22')]).reached('192.0.2.7:22'), '192.0.2.7:22');
+});
+
+test('the rule of a place names its entry, and needs an alias label at the container', () => {
+  const rules = placeRules('container:web a.io:22');
+  assert.deepEqual(rules[0]?.labels, ['weir:from=weir.egress-deny=a.io:22']);
+  assert.deepEqual(containerNamesIn(rules), ['weir:alias=web']);
+});
+
+test('QUIC to hosts and containers is denied if a denied name of HTTPS still resolves', () => {
+  const quic = (entry: string): string[] =>
+    denied([`weir:egress-deny=${entry}`], ['80/17', '443', '443/17', '8080/17', '8443/17']);
+  const everywhere = (ports: string): string[] => Object.keys(PEERS).map((name) => `${name} ${ports}`);
+  assert.deepEqual(quic('a.io:443'), everywhere('443/17'));
+  assert.deepEqual(quic('a.io:8443 DELETE /.*'), everywhere('8443/17'));
+  for (const entry of ['a.io', 'a.io:80', 'a.io:22', 'a.io:8080 DELETE', '*:443'])
+    assert.deepEqual(quic(entry), [], entry);
+  assert.equal(new Container(['weir:egress-deny=a.io:443']).reached('b.io:443/udp'), 'b.io:443/udp');
+});
