@@ -95,6 +95,24 @@ test('aliases that Docker stores late are read again, ever less often, until the
   assert.deepEqual(aliasLabels(host, 'web'), [GIT]);
 });
 
+test('aliases are read again if Docker has not stored them when the first denial comes', async () => {
+  const labels: string[] = [];
+  const { host, aliases } = await hostWith(labels);
+  await start(host, 'web');
+  labels.push(GIT);
+  await host.endpoints.updateNames(labels);
+  aliases.set('id-of-web app', ['git.example']);
+  await host.endpoints.aliases.retry();
+  assert.deepEqual(aliasLabels(host, 'web'), [GIT]);
+});
+
+test('a container that has left its network has no name there', async () => {
+  const { host } = await hostWith([]);
+  await start(host, 'web');
+  await host.endpoints.leave('web');
+  assert.deepEqual(host.endpoints.aliases.addressesOf('web'), []);
+});
+
 test('no aliases are read while no rule denies a name', async () => {
   const { host } = await hostWith([]);
   await start(host, 'web');
@@ -115,7 +133,7 @@ test('a running container that joins a network passes no traffic there until its
 });
 
 test('an endpoint that Docker never stores is held for ten seconds, and not at all on docker_gwbridge', async () => {
-  const { host } = await hostWith([GIT]);
+  const { host, aliases } = await hostWith([GIT]);
   const isHeld = (name: string): boolean => host.datapath.owners.get(name)?.identity === RESERVED.init;
   await start(host, 'web', {}, []);
   const found = [];
@@ -124,6 +142,9 @@ test('an endpoint that Docker never stores is held for ten seconds, and not at a
     await host.endpoints.aliases.retry();
     found.push(isHeld('web'));
   }
+  aliases.set('id-of-web app', ['git.example']);
+  await host.endpoints.aliases.retry();
+  assert.deepEqual(aliasLabels(host, 'web'), [GIT]);
   await host.endpoints.setNetworkName('n-app', 'docker_gwbridge');
   await start(host, 'task', {}, []);
   assert.deepEqual([...found, isHeld('task')], [true, false, false]);
@@ -162,6 +183,20 @@ test('a link counts when Docker stores it after the join, and when its target is
   await host.endpoints.aliases.retry();
   assert.deepEqual(aliasLabels(host, 'long-named-web'), ['weir:alias=id-of-long-named-web']);
   assert.deepEqual(places(host), ['container:id-of-long-named-web git.example:22']);
+});
+
+test('a link counts if Docker stores it while the endpoint is still joining', async (context) => {
+  const ofClient = { links: [{ target: 'db', alias: 'git.example' }] };
+  const { host, aliases, options } = await hostWith([GIT], ofClient);
+  const use = context.mock.method(options.denials, 'use');
+  use.mock.mockImplementationOnce(async () => {
+    ofClient.links = [{ target: 'web', alias: 'git.example' }];
+    aliases.set('id-of-client app', []);
+    await host.endpoints.aliases.retry();
+  });
+  await start(host, 'client', DENIES, ['bridge']);
+  await host.endpoints.aliases.retry();
+  assert.deepEqual(places(host), ['container:web git.example:22']);
 });
 
 test('a denied name of --add-host is denied at its address, which a container may have', async () => {

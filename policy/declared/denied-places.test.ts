@@ -63,6 +63,7 @@ test('the rule of a place names its entry, and needs an alias label at the conta
   const rules = placeRules('container:web a.io:22');
   assert.deepEqual(rules[0]?.labels, ['weir:from=weir.egress-deny=a.io:22']);
   assert.deepEqual(containerNamesIn(rules), ['weir:alias=web']);
+  assert.deepEqual(['', 'host db:22'].flatMap(placeRules), []);
 });
 
 test('QUIC to hosts and containers is denied if a denied name of HTTPS still resolves', () => {
