@@ -96,6 +96,8 @@ export interface Container {
     AutoRemove?: boolean;
     Privileged?: boolean;
     CapAdd?: string[] | null;
+    /** "NAME:ADDRESS". */
+    ExtraHosts?: string[] | null;
     Tmpfs?: Labels | null;
     PublishAllPorts?: boolean;
     PortBindings?: Record<string, { HostIp?: string; HostPort?: string }[] | null> | null;

@@ -159,6 +159,7 @@ function extendNetwork(
   node: string,
 ): void {
   extensions.endpointDatapath.set((datapath) => containers.publishing(datapath));
+  extensions.confirmJoin.set((key) => containers.denials.confirm(key));
   extensions.remoteContainers.set(() =>
     [...containers.others].map(([key, { identity }]) => {
       const [host = '', address = ''] = key.split('/');

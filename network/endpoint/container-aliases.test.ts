@@ -204,18 +204,12 @@ test('a denied name of --add-host is denied at its address, which a container ma
     'Git.example': '2001:DB8::7',
     'mapped.example': '::ffff:10.210.0.2',
     'other.test': '192.0.2.9',
-    'web.test': FORWARDED[0]!,
     'host.docker.internal': 'host-gateway',
   }).map(([name, address]) => ({ name, address }));
   const { host } = await hostWith([], { hosts });
   await start(host, 'web');
-  await start(host, 'client', { 'weir.egress-deny': '*.example:22, web.test:443, .internal' });
-  assert.deepEqual(places(host), [
-    '2001:db8::7 *.example:22',
-    '10.210.0.2 *.example:22',
-    'host web.test:443',
-    'host .internal',
-  ]);
+  await start(host, 'client', { 'weir.egress-deny': '*.example:22, .internal' });
+  assert.deepEqual(places(host), ['2001:db8::7 *.example:22', '10.210.0.2 *.example:22', 'host .internal']);
   assert.deepEqual(aliasLabels(host, 'web'), ['weir:alias=10.210.0.2']);
   assert.equal(endpointsStatus(host.endpoints).state, 'ok');
 });
@@ -223,6 +217,7 @@ test('a denied name of --add-host is denied at its address, which a container ma
 test('a container does not start if --add-host gives a denied name an address of this host or a service', async () => {
   for (const [address, entry] of [
     ['host-gateway', 'git.example:22'],
+    ['host-gateway', 'git.example:443 DELETE'],
     [FORWARDED[0]!, 'git.example'],
   ] as const) {
     const { host } = await hostWith([], { hosts: [{ name: 'git.example', address }] });
@@ -238,13 +233,11 @@ test('a running container is cut off from hosts and containers while such an add
   const forwarded: string[] = [];
   const { host } = await hostWith([], { hosts: [{ name: 'git.example', address: '192.0.2.7' }] }, forwarded);
   await start(host, 'client', DENIES);
-  const { comparison } = host.endpoints.aliases;
-  const differences = async (): Promise<number> => (await comparison.differences(AbortSignal.abort())).length;
-  assert.equal(await differences(), 0);
+  const { aliases } = host.endpoints;
   forwarded.push('192.0.2.7');
-  assert.equal(await differences(), 1);
-  await comparison.repair!();
-  assert.deepEqual([await differences(), places(host)], [0, ['cluster git.example:22']]);
+  aliases.noteAddresses();
+  await aliases.retry();
+  assert.deepEqual(places(host), ['cluster git.example:22']);
   const { state, message } = endpointsStatus(host.endpoints);
   assert.equal(state, 'warning');
   assert.match(message, /; client is cut off from hosts and containers, .*cannot hold for git.example/);

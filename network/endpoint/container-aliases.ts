@@ -10,7 +10,7 @@
  * Docker stores the aliases and links of `docker network connect` only after the endpoint has joined. Such an endpoint is "due"
  * until they are known, and is "held" meanwhile: it has the identity `init`, whose traffic is denied.
  */
-import { type Comparison, Listeners, withNetworkSuffix } from '../../base/core/index.ts';
+import { Listeners, withNetworkSuffix } from '../../base/core/index.ts';
 import { ALIAS_LABEL, RESERVED } from '../../base/identity/index.ts';
 import { matchingAliases } from '../../policy/index.ts';
 import type { Container, PrivateNames, Runtime } from './contract.ts';
@@ -74,21 +74,11 @@ export class ContainerAliases {
     return [...new Set(this.#joined().flatMap((each) => this.#private.warningsOf(each)))];
   }
 
-  /** The check that finds addresses of `--add-host` which this host or a service has gained or lost. */
-  get comparison(): Comparison {
-    const outdated = (): Endpoint[] => this.#joined().filter((each) => this.#private.isOutdated(each));
-    return {
-      name: 'the denied names of --add-host',
-      differences: () =>
-        outdated().map(({ container }) => `a denied address of ${container?.name} has moved: restart it`),
-      repair: async () => {
-        for (const endpoint of outdated()) {
-          await this.prepare(endpoint);
-          await this.#update(endpoint.sandbox);
-        }
-      },
-      isVital: true,
-    };
+  /** Makes the endpoints due whose `--add-host` has an address that this host or a service has gained or lost. */
+  noteAddresses(): void {
+    for (const endpoint of this.#joined())
+      if (this.#private.isOutdated(endpoint))
+        this.#noteDue(endpoint, this.#due.get(endpoint)?.state ?? 'open');
   }
 
   /** Throws UserError POLICY_LABEL_INVALID if a container must not start, because a denial could not hold. */
@@ -170,11 +160,11 @@ export class ContainerAliases {
     const { isComplete } = this.#read(endpoint);
     const isOverdue =
       endpoint.owner?.identity === RESERVED.init && this.#options.now() - due.since >= MAX_HELD_MS;
-    if (!isComplete && !isOverdue) return;
+    if (!isComplete && !isOverdue && !this.#private.isOutdated(endpoint)) return;
     await this.prepare(endpoint);
-    due.state = 'open';
+    if (isComplete || isOverdue) due.state = 'open';
     await this.#update(endpoint.sandbox);
-    if (isComplete) this.#due.delete(endpoint);
+    if (isComplete && this.#due.get(endpoint) === due) this.#due.delete(endpoint);
   }
 
   #noteDue(endpoint: Endpoint, state: Due['state']): void {

@@ -412,6 +412,7 @@ export class Endpoints {
             this.#table.persist(endpoint),
           ]);
         });
+        await this.#options.confirmJoin?.(endpoint.key);
         await this.aliases.hold(endpoint);
       },
       () => this.#undoJoin(endpoint, sandbox),

@@ -34,6 +34,8 @@ export interface EndpointsOptions
   membership?: Membership;
   /** Whether the name of a container is part of its identity. Default: never. */
   hasName?: (name: string) => boolean;
+  /** Resolves when the rules of a new endpoint hold on other hosts. Its identity may change meanwhile. */
+  confirmJoin?: (key: string) => Promise<void> | undefined;
   /** Called for each address when its container is known. */
   onOwner?: (address: string, container: { id: string; name: string }) => void;
 }

@@ -9,9 +9,9 @@
  */
 import { addressBytes, addressFromBytes, tryAddress, UserError } from '../../base/core/index.ts';
 import {
-  type NameDenial,
   denialsAtContainer,
   DENY_KEY,
+  DENY_THE_SERVER,
   DOCKER_HOST,
   placeLabel,
 } from '../../policy/index.ts';
@@ -39,7 +39,7 @@ interface Effect {
 }
 
 const NO_EFFECT: Effect = { labels: [], conflicts: [] };
-const REMEDY = 'remove that --add-host, or deny host:PORT or the container in place of the name';
+const REMEDY = `remove that --add-host; or, ${DENY_THE_SERVER}`;
 
 export class DeniedPrivateNames {
   readonly #options: PrivateNameOptions;
@@ -91,7 +91,7 @@ export class DeniedPrivateNames {
       denialsOf(alias).map(({ site }) => placeLabel({ container: target.toLowerCase() }, site.text)),
     );
     const ofHosts = names.hosts.flatMap((host) =>
-      denialsOf(host.name).map((each) => this.#atAddress(host, each)),
+      denialsOf(host.name).map(({ site }) => this.#atAddress(host, site.text)),
     );
     return {
       labels: [...new Set([...ofLinks, ...ofHosts.flatMap(({ labels }) => labels)])],
@@ -99,17 +99,15 @@ export class DeniedPrivateNames {
     };
   }
 
-  #atAddress({ name, address: text }: PrivateNames['hosts'][number], denial: NameDenial): Effect {
-    const { site, isWhole, needsAddress } = denial;
+  #atAddress({ name, address: text }: PrivateNames['hosts'][number], entry: string): Effect {
     // Docker's word `host-gateway` is no address. An IPv4-mapped address becomes the IPv4 address that packets have.
     const written = tryAddress(text);
     const address = written && addressFromBytes(addressBytes(written));
     if (address !== undefined && this.#options.denials?.isForwarded(address) !== true)
-      return { labels: [placeLabel({ address }, site.text)], conflicts: [] };
-    // In every rule, Docker's name for the host means the peer `host`. On the web ports, the proxy reads the name.
-    if (name.toLowerCase() === DOCKER_HOST || !(isWhole || needsAddress))
-      return { labels: [placeLabel('host', site.text)], conflicts: [] };
-    const conflict = `label ${DENY_KEY} "${site.text}" cannot hold for ${name}, to which --add-host gives an address of this host or of a service`;
-    return { labels: [placeLabel('cluster', site.text)], conflicts: [conflict] };
+      return { labels: [placeLabel({ address }, entry)], conflicts: [] };
+    // In every rule, Docker's name for the host means the peer `host`.
+    if (name.toLowerCase() === DOCKER_HOST) return { labels: [placeLabel('host', entry)], conflicts: [] };
+    const conflict = `label ${DENY_KEY} "${entry}" cannot hold for ${name}, to which --add-host gives an address of this host or of a service`;
+    return { labels: [placeLabel('cluster', entry)], conflicts: [conflict] };
   }
 }

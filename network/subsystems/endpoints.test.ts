@@ -82,3 +82,35 @@ test('a task looks for the interface of a container that lacks a route each seco
   await endpoints.leave('web');
   assert.equal(await nextDelay(), undefined);
 });
+
+test('a denied name of --add-host follows the addresses of the host and of services, also into a restart', async (t) => {
+  const placeIn = ({ labelsOf }: typeof first): string | undefined =>
+    /egress-deny-at=(\S+)/.exec(String(labelsOf('web')))?.[1];
+  const first = await openNode(t);
+  await first.run('web', { 'weir.egress-deny': 'git.example:22' });
+  const { ipcache, floating } = first.datapath;
+  const places = [];
+  for (const [addresses, changes] of [
+    [ipcache.sources.host, ipcache.onHost],
+    [ipcache.sources.floating, floating.onChange],
+  ] as const)
+    for (const change of [() => addresses.push('10.210.0.99'), () => addresses.pop()]) {
+      change();
+      changes.emit();
+      await first.supervisor.runAll();
+      places.push(placeIn(first));
+    }
+  assert.deepEqual(places, ['cluster', '10.210.0.99', 'cluster', '10.210.0.99']);
+  assert.equal(placeIn(await openNode(t, first.store, undefined, true)), 'cluster');
+});
+
+test('a join fails if other hosts do not confirm it, and its identity can change while it waits', async (t) => {
+  const extensions = new Extensions();
+  const node = await openNode(t, memoryStore(), extensions);
+  extensions.confirmJoin.set(async (key) => {
+    await node.policyLabels.follow(node.policyLabels.rulesOf(['weir:egress-deny=web.app:22']));
+    assert.ok(node.labelsOf(key)?.includes('weir:alias=web.app'));
+    throw new Error('unconfirmed');
+  });
+  await assert.rejects(node.run('web'), /unconfirmed/);
+});

@@ -92,6 +92,7 @@ export const endpointsSubsystem = defineSubsystem({
               isForwarded: (address) => isForwarded(datapath, address),
               use: (labels) => policyLabels.use(policyLabels.rulesOf(labels)),
             },
+      confirmJoin: (key) => extensions.confirmJoin.value?.(key),
       allowIn: (sandbox) => extensions.allowIn.value?.(sandbox),
       addressLabels: (labels, addresses) =>
         extensions.addressLabels.flatMap((find) => find(labels, addresses)),
@@ -101,12 +102,20 @@ export const endpointsSubsystem = defineSubsystem({
       now: () => monotonicClock.now(),
     });
     datapath.onLinkChange.add(() => endpoints.completeRoutes());
+    for (const changes of [
+      datapath.ipcache.onHost,
+      datapath.floating.onChange,
+      datapath.balancer.onAddresses,
+    ])
+      changes.add(() => endpoints.aliases.noteAddresses());
+    // Services get their addresses only after the endpoints are restored. After a failure, the task tries again.
+    extensions.beforeCommit.push(async () => void (await endpoints.aliases.retry().catch(() => {})));
     guests.onChange.add((owners) => updateContainers(endpoints, owners));
     return {
       endpoints,
       sourceClaims,
       status: { endpoints: () => endpointsStatus(endpoints) },
-      comparisons: [...compareMaps(datapath), endpoints.aliases.comparison],
+      comparisons: compareMaps(datapath),
       restore: () => datapath.restoreEndpoints(() => endpoints.restore()),
       ...retrying(endpoints, inputs.supervisor),
     };

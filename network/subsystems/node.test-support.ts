@@ -37,7 +37,7 @@ export class ManualSupervisor {
 }
 
 /** Has the real enforcement of policy. The device of an endpoint has the last byte of its address as its number. */
-function standInDatapath(rig: ReturnType<typeof restoring>, steps: string[]) {
+function standInDatapath(rig: ReturnType<typeof restoring>, steps: string[], serviceAddresses: string[]) {
   const fake = new FakeDatapath();
   const list = () =>
     Array.from(fake.specs.values(), ({ key, ipv4 = '' }) => ({
@@ -54,6 +54,12 @@ function standInDatapath(rig: ReturnType<typeof restoring>, steps: string[]) {
     object: { maps: rig.fake.maps, once: (_name: string, work: () => void) => work() },
     restoreEndpoints: (restore: () => Promise<void>) => (steps.push('restore endpoints'), restore()),
     ...{ onLinkChange: new Listeners(), onRemoving: new Listeners(), onActivated: new Listeners() },
+    ipcache: { onHost: new Listeners(), sources: { host: [] as string[], floating: [] as string[] } },
+    floating: { onChange: new Listeners() },
+    balancer: {
+      onAddresses: new Listeners(),
+      list: () => serviceAddresses.map((each) => ({ addresses: [each] })),
+    },
     ...{ problems: new HostProblems(silentLog), repairs: { add() {} }, localSegments: true },
     endpoints: {
       list,
@@ -65,16 +71,37 @@ function standInDatapath(rig: ReturnType<typeof restoring>, steps: string[]) {
   });
 }
 
-/** Opens the subsystems from the rules in labels to the enforcement, on a host with the network app. */
-export async function openNode(t: TestContext, store = memoryStore(), extensions = new Extensions()) {
+/** Every container has this name from `--add-host`. */
+const FIXED = { name: 'git.example', address: '10.210.0.99' };
+
+/**
+ * Opens the subsystems from the rules in labels to the enforcement, on a host with the network app. With `hasService`, a
+ * stored service has the address of `FIXED`.
+ */
+export async function openNode(
+  t: TestContext,
+  store = memoryStore(),
+  extensions = new Extensions(),
+  hasService = false,
+) {
   const host = fakeHost();
   await host.network('app');
   await host.networks.setName('app', 'app');
   const [steps, warnings, visited] = [[] as string[], [] as string[], [] as string[]];
   const log = { ...silentLog, warn: (message: string) => void warnings.push(message) };
   const config = { policyLabels: 'on', cloudMetadata: 'allow', labels: '!build' };
-  const services = Object.assign(new FakeMembership(), { open: async () => steps.push('open services') });
-  const runtime = { namespaceOf: (sandbox: string): undefined => void visited.push(sandbox) };
+  const serviceAddresses: string[] = [];
+  const openServices = async (): Promise<void> => {
+    steps.push('open services');
+    if (hasService) serviceAddresses.push(FIXED.address);
+    datapath.balancer.onAddresses.emit();
+  };
+  const services = Object.assign(new FakeMembership(), { open: openServices });
+  const runtime = {
+    namespaceOf: (sandbox: string): undefined => void visited.push(sandbox),
+    aliasesOf: () => [],
+    privateNamesOf: () => ({ links: [], hosts: [FIXED] }),
+  };
   const inputs = { config, log, store, extensions, services, runtime, ipam: { assign() {} } };
   const supervisor = new ManualSupervisor();
   Object.assign(inputs, { networks: host.networks, identities: host.identities, supervisor });
@@ -87,7 +114,7 @@ export async function openNode(t: TestContext, store = memoryStore(), extensions
   };
   const { policyLabels } = await open(policyLabelsSubsystem);
   const rig = restoring(t, { declaredRules: (labels) => policyLabels.rulesOf(labels) });
-  const datapath = standInDatapath(rig, steps);
+  const datapath = standInDatapath(rig, steps, serviceAddresses);
   const checksumGuard = { has: () => true, guard: () => steps.push('guard checksums') };
   Object.assign(inputs, { datapath, checksumGuard });
   const { guests } = await open(guestsSubsystem);

@@ -13,6 +13,9 @@ import type { EgressItem, Rule } from '../rule.ts';
 import { aliasSelectors, denyRules, WEB_PORTS } from './egress-deny.ts';
 
 export const PLACE_LABEL = 'weir:egress-deny-at';
+/** The advice for a name that cannot be denied. `host:PORT` does not cover a published port. */
+export const DENY_THE_SERVER =
+  'in place of the name, write CONTAINER:PORT with the inner port of a container, or host:PORT for a program of the host';
 const CONTAINER = 'container:';
 
 /** `cluster` stands for an address behind which any host or container may answer, on any port. */

@@ -3,6 +3,7 @@
  * the datapath redirects its queries to the agent, which forwards only those for allowed names. The "subject" is the
  * container's endpoint, to which the rules apply.
  */
+import { aliasSelectors, type NameDenial } from '../declared/egress-deny.ts';
 import { isProtectRule } from '../protected-rules.ts';
 import { passesOtherProtocols } from '../requests/server-name.ts';
 import { listClaims, highest, satisfies } from './authentication.ts';
@@ -121,18 +122,29 @@ export function acceptsQuery(
   return decide(entries, { ...query, direction: 'ingress' }).verdict === 'allow';
 }
 
-/**
- * Returns a function that finds the number of the rule which keeps an endpoint from resolving a name; 0 for none. `kind`
- * selects the rules: those that refuse the query, or those that withhold an answer with an address that they cannot deny.
- */
+/** Returns a function that finds the number of the rule which refuses an endpoint's queries for a name; 0 for none. */
 export function nameDenials(
   policy: CompiledPolicy,
   subject: Peer,
   context: PolicyContext,
-  kind: 'isWhole' | 'needsAddress' = 'isWhole',
 ): (name: string) => number {
   const rules = new SubjectPolicy(policy, subject, [], context).rules.filter(
-    ({ rule }) => rule.denies?.[kind],
+    ({ rule }) => rule.denies?.isWhole,
   );
   return (name) => rules.find(({ rule }) => selectsName(rule.denies?.site.name ?? '', name))?.number ?? 0;
+}
+
+/**
+ * Returns a function that finds an endpoint's denials of some ports or requests of a name, with the numbers of their rules.
+ * It leaves out those that concern only public servers.
+ */
+export function partialDenials(
+  policy: CompiledPolicy,
+  subject: Peer,
+  context: PolicyContext,
+): (name: string) => { number: number; denial: NameDenial }[] {
+  const all = new SubjectPolicy(policy, subject, [], context).rules.flatMap(({ number, rule }) =>
+    rule.denies?.isWhole === false && aliasSelectors(rule).length > 0 ? { number, denial: rule.denies } : [],
+  );
+  return (name) => all.filter(({ denial }) => selectsName(denial.site.name, name));
 }

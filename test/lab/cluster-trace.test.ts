@@ -258,6 +258,28 @@ traces.test.long(
   },
 );
 
+traces.test.long(
+  'containers of two hosts start at once although their denials name each other',
+  async (host) => {
+    for (const round of [1, 2, 3]) {
+      const pair = [host, other].map(async (each, at) => {
+        const labels = [`weir.egress-deny=r${round}-${1 - at}.example:81`];
+        return start(each, `mutual${at}`, {
+          network: 'shop',
+          labels,
+          flags: ['--network-alias', `r${round}-${at}.example`],
+        });
+      });
+      const [first, second] = await Promise.all(pair);
+      assert.deepEqual(
+        [await isDropped(host, 'mutual0', second!, 81), await isDropped(other, 'mutual1', first!, 81)],
+        [true, true],
+      );
+      await Promise.all([remove(host, 'mutual0'), remove(other, 'mutual1')]);
+    }
+  },
+);
+
 traces.test('a port without a protocol is traced to a service that has it only for UDP', async (host) => {
   await start(host, 'syslog', { network: 'shop', labels: ['weir.service=log:514/udp'] });
   const { verdict, reason } = await trace(host, 'tool', 'service:log', '--dport', '514');

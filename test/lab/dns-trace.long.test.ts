@@ -77,6 +77,20 @@ test('a trace to a name denies exactly the requests that fail', async (host) => 
   assert.deepEqual(wrong, []);
 });
 
+test('a denied request does not pass a published port with another inner number', async (host) => {
+  await turnBridges(host, true);
+  const labels = ['weir.egress-deny=host.example:8080 GET /.*'];
+  await start(host, 'client', { network: NETWORK, labels, flags: ['--dns', SERVERS.bind] });
+  for (const network of [NETWORK, 'bridge']) {
+    await host.docker('run', '-d', ...runArguments('site', { network, flags: ['--publish', '8080:80'] }));
+    await until('the port is open', () => reaches(host, 'free', HOST, 8080));
+    assert.equal(await reaches(host, 'client', 'host.example', 8080), false, network);
+    await remove(host, 'site');
+  }
+  await remove(host, 'client');
+  await turnBridges(host, false);
+});
+
 test("aliases, links and fixed addresses are denied on Docker's bridges", async (host) => {
   await host.docker('network', 'create', 'plain');
   await turnBridges(host, true);

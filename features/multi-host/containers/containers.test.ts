@@ -31,7 +31,7 @@ async function openHost(context: TestContext) {
   const connected = new Set<string>();
   /** For each confirmation, the number of containers that were connected by then. */
   const confirmations: number[] = [];
-  const endpoint: { networkId: string; owner?: object } = { networkId: NETWORK.id, owner: { identity: 301 } };
+  const endpoint = { networkId: NETWORK.id, owner: { identity: 301 } };
   const containers = new ClusterContainers(
     sketchOf<ClusterContainersOptions>({
       ...{ shared: store, local: store, journals: folder, node: 'one', log: silentLog },
@@ -56,7 +56,7 @@ async function openHost(context: TestContext) {
     await store.close();
     rmSync(folder, { recursive: true });
   });
-  return { containers, connected, confirmations, endpoint };
+  return { containers, connected, confirmations };
 }
 
 test('a host confirms the containers of the others only when all are connected', async (context) => {
@@ -79,15 +79,4 @@ test('a container starts only when the containers of other hosts are connected',
   });
   await containers.publishing(datapath).activateEndpoint('e1', sketchOf<Owner>({}));
   assert.equal(atStart, OTHERS);
-});
-
-test('only the first activation of a container waits for its denials, and fails with them', async (context) => {
-  const { containers, endpoint } = await openHost(context);
-  context.mock.method(containers.announcements, 'announce', async () => {});
-  context.mock.method(containers.denials, 'confirm', () => Promise.reject(new Error('unconfirmed')));
-  containers.open();
-  const datapath = containers.publishing(sketchOf<EndpointDatapath>({ activateEndpoint: async () => {} }));
-  await datapath.activateEndpoint('e1', sketchOf<Owner>({}));
-  delete endpoint.owner;
-  await assert.rejects(datapath.activateEndpoint('e1', sketchOf<Owner>({})), /unconfirmed/);
 });

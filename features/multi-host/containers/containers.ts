@@ -269,8 +269,7 @@ export class ClusterContainers {
       createEndpoint: (spec) => datapath.createEndpoint(spec),
       activateEndpoint: async (key, owner) => {
         // An endpoint without an owner is being activated for the first time, so its container is about to start.
-        const isNew = endpoints.get(key)?.owner === undefined;
-        if (isNew) await this.#caughtUp?.();
+        if (endpoints.get(key)?.owner === undefined) await this.#caughtUp?.();
         if (this.own.isShared(endpoints.get(key)?.networkId)) await this.#remote.pending;
         await datapath.activateEndpoint(key, owner);
         if (!this.#isOpen || !this.own.isShared(endpoints.get(key)?.networkId)) return;
@@ -278,7 +277,6 @@ export class ClusterContainers {
         await this.announcements.announce();
         const prepared = Promise.allSettled(this.beforeStart.map(async (prepare) => prepare()));
         await Promise.race([prepared, sleep(START_MS, undefined, { ref: false })]);
-        if (isNew) await this.denials.confirm(endpoints.get(key));
       },
       publishPorts: (key, ports) => datapath.publishPorts(key, ports),
       restorePorts: (key, ports) => datapath.restorePorts(key, ports),

@@ -9,20 +9,20 @@ import type { SharedContainer } from './shared-container.ts';
 const [GIT, KEY] = ['weir:alias=*.example', 'b/10.210.1.2'];
 
 /** Returns a client whose denials select `label`, and the container gitea of another host on the network shop. */
-function cluster(label: string, { network = 'shop', isSpanned = true, isAbsent = false } = {}) {
+function cluster(label: string, { network = 'shop', isSpanned = true } = {}) {
   const gitea = { name: 'gitea', aliases: ['Git.example'], network: 'shop', identity: 300, host: '' };
   const others = new Map<string, SharedContainer>([[KEY, { ...gitea, labels: [] }]]);
   const client = sketchOf<Endpoint>({ networkId: 'n', owner: { containerName: 'client', labels: [] } });
   const denials = new RemoteDenials(
     sketchOf<ClusterContainersOptions>({
-      datapath: { endpoints: { list: () => [client] } },
+      datapath: { endpoints: { list: () => [client], get: () => client } },
       networks: { find: () => ({ name: network, ...(isSpanned && { isSpanned }) }) },
       aliasLabelsOf: () => [label],
     }),
-    { others, isAbsent: () => isAbsent },
+    { others },
   );
   return {
-    confirm: (timeoutMs: number) => denials.confirm(client, timeoutMs),
+    confirm: (timeoutMs: number) => denials.confirm('e1', timeoutMs),
     differences: () => denials.comparison.differences(AbortSignal.abort()) as string[],
     addLabel: () => others.set(KEY, { ...gitea, labels: [label] }),
   };
@@ -44,8 +44,8 @@ test('a start fails if the label does not come, for a name and for an address', 
     });
 });
 
-test('a start does not wait for other names, other networks and unreachable hosts', async () => {
+test('a start does not wait for other names and other networks', async () => {
   await assert.doesNotReject(cluster('weir:alias=www.example').confirm(0));
-  for (const other of [{ network: 'back' }, { isSpanned: false }, { isAbsent: true }])
+  for (const other of [{ network: 'back' }, { isSpanned: false }])
     await assert.doesNotReject(cluster(GIT, other).confirm(0));
 });

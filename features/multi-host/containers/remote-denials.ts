@@ -16,15 +16,14 @@ import type { SharedContainer } from './shared-container.ts';
 
 const TIMEOUT_MS = 5_000;
 const CHECK_MS = 10;
-const REMEDY = 'check that its agent runs and has this version';
+const REMEDY = 'check that its agent runs and has this version, or evict the host if it is gone';
 
 type Options = Pick<ClusterContainersOptions, 'datapath' | 'networks' | 'aliasLabelsOf'>;
 type Client = Pick<Endpoint, 'networkId' | 'owner'>;
 
+/** Has the containers of other hosts, by "NODE/ADDRESS". */
 interface Others {
-  /** The containers of other hosts, by "NODE/ADDRESS". */
   readonly others: ReadonlyMap<string, SharedContainer>;
-  isAbsent(key: string): boolean;
 }
 
 export class RemoteDenials {
@@ -47,12 +46,15 @@ export class RemoteDenials {
   }
 
   /**
-   * Resolves when the denials of a starting container hold at the reachable containers of its network.
+   * Resolves when the denials of a new endpoint hold at the containers of its network. An unreachable host counts too,
+   * because its containers can return at any moment.
    * @error DENIAL_UNCONFIRMED A container did not start, because its `weir.egress-deny` has the name of a container on
-   * another host, and that host has not applied the denial within five seconds. Check that host with `weir status`: its
-   * agent may be stopped, or older than 0.5.0. You can also deny the container itself, as in `gitea:22`.
+   * another host, and that host has not applied the denial within five seconds. Its agent may be stopped, or older than
+   * 0.5.0. If the host is gone, run `weir cluster evict`. Then start the container again: Docker does not retry, even
+   * with a restart policy. You can also deny the container itself, as in `gitea:22`.
    */
-  async confirm(client: Client = {}, timeoutMs = TIMEOUT_MS): Promise<void> {
+  async confirm(key: string, timeoutMs = TIMEOUT_MS): Promise<void> {
+    const client = this.#options.datapath.endpoints.get(key) ?? {};
     const end = monotonicClock.now() + timeoutMs;
     for (let gap; (gap = this.#gapOf(client)); await sleep(CHECK_MS))
       if (monotonicClock.now() >= end) throw new UserError('DENIAL_UNCONFIRMED', gap, { hint: REMEDY });
@@ -67,7 +69,7 @@ export class RemoteDenials {
       if (container.network !== network?.name) continue;
       const [host, address = ''] = key.split('/');
       const labels = matchingAliases(wanted, listDnsNames(container), [address]);
-      if (labels.some((label) => !container.labels.includes(label)) && !this.#containers.isAbsent(key))
+      if (labels.some((label) => !container.labels.includes(label)))
         return `host ${host} has not applied weir.egress-deny to its container ${container.name}`;
     }
     return undefined;

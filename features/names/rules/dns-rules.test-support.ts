@@ -36,6 +36,29 @@ export interface Setup {
   proxiedNames?: DnsRulesOptions['proxiedNames'];
 }
 
+function frontend(address: string, port: number, target: number) {
+  return { address, port, targets: [{ port: target }] };
+}
+
+const BALANCER = {
+  frontends: () => [frontend(FLOATING, 8443, 4443)],
+  list: () =>
+    [80, 443].map((port) => ({
+      addresses: [SERVICE],
+      port,
+      backends: [{ port: port === 80 ? 0 : 4443 }],
+    })),
+  forDns: () => [
+    {
+      protocol: 'udp' as const,
+      addresses: [SERVICE],
+      port: 53,
+      hostPorts: [],
+      backends: [{ address: LOCAL, port: 53 }],
+    },
+  ],
+};
+
 function hostWith({ rule, ingress, noWorld, audit, hasSecret, labels: more = [] }: Setup) {
   const declared = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) });
   const onNetwork = { network: 1, groups: [1] };
@@ -59,18 +82,9 @@ function hostWith({ rule, ingress, noWorld, audit, hasSecret, labels: more = [] 
       overlay: { list: () => new Map([[REMOTE, { ...server, name: 'far', host: '192.0.2.2' }]]) },
       ports: {
         list: () => [{ protocol: 'udp', hostAddress: '0.0.0.0', hostPort: 53, address: LOCAL, port: 5353 }],
+        frontends: () => [frontend('0.0.0.0', 80, 3000), frontend('0.0.0.0', 443, 443)],
       },
-      balancer: {
-        forDns: () => [
-          {
-            protocol: 'udp',
-            addresses: [SERVICE],
-            port: 53,
-            hostPorts: [],
-            backends: [{ address: LOCAL, port: 53 }],
-          },
-        ],
-      },
+      balancer: BALANCER,
       object: {
         maps: { bridged: new Map(), endpoint: new Map([[LOCAL, {}]]), ipcache: new Map(), node: new Map() },
       },
@@ -79,7 +93,7 @@ function hostWith({ rule, ingress, noWorld, audit, hasSecret, labels: more = [] 
       audit: false,
       enforcement: {
         ranges: [],
-        namesOf: (address) => (address === HOST ? [] : ['api.example']),
+        namesOf: (address) => ([HOST, SERVICE].includes(address) ? [] : ['api.example']),
         context: { mode: 'default', groupOf: () => 1 },
       },
     },

@@ -23,6 +23,7 @@ import {
   type CompiledPolicy,
   isResolvable,
   nameDenials,
+  partialDenials,
   resolvableNames,
   RuleIndex,
   verdictWithoutSecrets,
@@ -33,7 +34,7 @@ import type { Resolvers } from '../options.ts';
 import type { ClientPort, NameRules } from '../proxy/name-rules.ts';
 import type { DeniedQuery, RefusedAnswer } from './denied-query.ts';
 import { type DnsServer, serversAt } from './dns-server.ts';
-import { isNameless } from './nameless-address.ts';
+import { escapesDenial } from './nameless-address.ts';
 import type { ProxiedNames } from './proxied-names.ts';
 
 const DNS_PORT = 53;
@@ -167,7 +168,7 @@ export class DnsRules {
     const isAudited = (): boolean => isOpen && (owner.audit === true || datapath.audit);
     const subject = { id: owner.identity, labels: owner.labels };
     const denyingRule = nameDenials(query.policy, subject, datapath.enforcement.context);
-    const withholdingRule = nameDenials(query.policy, subject, datapath.enforcement.context, 'needsAddress');
+    const denialsOf = partialDenials(query.policy, subject, datapath.enforcement.context);
     const deny = (name: string, rule: number, port: ClientPort): void =>
       onDenied({
         name,
@@ -195,8 +196,11 @@ export class DnsRules {
         for (const each of aliases) this.#learn(query, each, addresses, ttl);
       },
       withholds: (name, addresses) => {
-        const rule = withholdingRule(name);
-        if (rule === 0 || !addresses.some((each) => isNameless(datapath, each))) return false;
+        const { number: rule } =
+          denialsOf(name).find(({ denial }) =>
+            addresses.some((each) => escapesDenial(datapath, denial, each)),
+          ) ?? {};
+        if (rule === undefined) return false;
         // Several queries can share one answer, so the event has no port of the client.
         deny(name, rule, { port: 0, protocol });
         return !isAudited();

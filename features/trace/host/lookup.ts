@@ -2,8 +2,8 @@
 import type { api } from '../../../base/core/index.ts';
 import { FIRST_ENDPOINT_IDENTITY } from '../../../base/identity/index.ts';
 import { endpointViews } from '../../../network/index.ts';
-import { nameDenials } from '../../../policy/index.ts';
-import { isNameless } from '../../names/index.ts';
+import { DENY_THE_SERVER, nameDenials, partialDenials } from '../../../policy/index.ts';
+import { escapesDenial } from '../../names/index.ts';
 import type { Step } from '../firewall/steps.ts';
 import type { TraceSources } from '../sources.ts';
 import { isAudited, labelsOfParty, resolvedParties } from './party.ts';
@@ -23,9 +23,11 @@ export function refusedLookup(sources: TraceSources, request: api.TraceRequest):
   const whole = nameDenials(compiled, subject, context)(name);
   if (whole !== 0)
     return { verdict: 'denied', reason: `${name} does not resolve: it matches ${entryOf(whole)}` };
-  const ofPort = nameDenials(compiled, subject, context, 'needsAddress')(name);
-  const own = ofPort !== 0 && resolved.find(({ address }) => isNameless(sources.datapath, address));
-  if (!own) return undefined;
-  const reason = `${name} does not resolve, because ${entryOf(ofPort)} cannot apply to its address ${own.address}: deny the host or the container instead, as in host:PORT`;
-  return { verdict: 'denied', reason };
+  for (const { number, denial } of partialDenials(compiled, subject, context)(name)) {
+    const open = resolved.find(({ address }) => escapesDenial(sources.datapath, denial, address));
+    if (open === undefined) continue;
+    const reason = `${name} does not resolve, because ${entryOf(number)} cannot apply to its address ${open.address}: ${DENY_THE_SERVER}`;
+    return { verdict: 'denied', reason };
+  }
+  return undefined;
 }

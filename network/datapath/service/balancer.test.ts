@@ -358,3 +358,15 @@ test("backends of other clusters are only behind the service's own address, whic
     [],
   );
 });
+
+test('listeners hear of a new, changed or removed address, but not of other backends', () => {
+  const { balancer: ports } = balancer();
+  let calls = 0;
+  ports.onAddresses.add(() => void calls++);
+  const counts = [WEB, { ...WEB, backends: [] }, { ...WEB, addresses: ['10.210.1.8'] }].map((port) => {
+    ports.set(port);
+    return calls;
+  });
+  ports.remove(WEB.key);
+  assert.deepEqual([...counts, calls], [1, 1, 2, 3]);
+});

@@ -92,6 +92,8 @@ function relayedBackends({ protocol, relayed = [], floating = [] }: BalancedPort
 export class Balancer {
   /** Called after a port with ports of the host has changed. */
   readonly onPublished = new Listeners();
+  /** Called after a port has been added or removed, or has got other addresses. */
+  readonly onAddresses = new Listeners();
   /** Called instead of `onPublished` for a port with Kubernetes' rules, with its old and its new frontends. */
   readonly onExposed = new Listeners<[before: readonly Frontend[], now: readonly Frontend[]]>();
   readonly #options: BalancerOptions;
@@ -180,6 +182,7 @@ export class Balancer {
     this.#useAddresses(port, 1);
     if (before !== undefined) this.#removeOldState(before, entry);
     this.#announce(port.key, before, entry);
+    if (addressKey(before?.port) !== addressKey(port)) this.onAddresses.emit();
   }
 
   /** Removes what an incomplete write has left. `before` stays in force. */
@@ -214,6 +217,7 @@ export class Balancer {
     this.#removeOldState(entry);
     this.#numbers.release(key);
     this.#announce(key, entry, undefined);
+    this.onAddresses.emit();
   }
 
   /** Deletes what an earlier process left and nothing has set since. */
@@ -428,4 +432,8 @@ export function holdPorts(
 /** Closes the sockets that are not `kept`. */
 export function releaseHeld(held: HeldPorts, kept?: HeldPorts): void {
   for (const [name, socket] of held) if (kept?.get(name) !== socket) socket[Symbol.dispose]();
+}
+
+function addressKey(port: BalancedPort | undefined): string {
+  return JSON.stringify([port?.addresses, port?.external]);
 }
