@@ -235,7 +235,6 @@ test('a running container is cut off from hosts and containers while such an add
   await start(host, 'client', DENIES);
   const { aliases } = host.endpoints;
   forwarded.push('192.0.2.7');
-  aliases.noteAddresses();
   await aliases.retry();
   assert.deepEqual(places(host), ['cluster git.example:22']);
   const { state, message } = endpointsStatus(host.endpoints);

@@ -54,7 +54,7 @@ interface KnownNames {
 }
 
 export class ContainerAliases {
-  /** Called when `retry` has work. */
+  /** Called when `retry` has work. Emit it when this host or a service has other addresses. */
   readonly onDue = new Listeners();
   readonly #options: AliasOptions;
   readonly #table: Pick<EndpointTable, 'all'>;
@@ -72,13 +72,6 @@ export class ContainerAliases {
   /** Warnings about running containers whose denials cannot follow a name of `--add-host`. */
   get warnings(): string[] {
     return [...new Set(this.#joined().flatMap((each) => this.#private.warningsOf(each)))];
-  }
-
-  /** Makes the endpoints due whose `--add-host` has an address that this host or a service has gained or lost. */
-  noteAddresses(): void {
-    for (const endpoint of this.#joined())
-      if (this.#private.isOutdated(endpoint))
-        this.#noteDue(endpoint, this.#due.get(endpoint)?.state ?? 'open');
   }
 
   /** Throws UserError POLICY_LABEL_INVALID if a container must not start, because a denial could not hold. */
@@ -146,8 +139,13 @@ export class ContainerAliases {
     return this.#options.runtime.privateNamesOf?.(containerId);
   }
 
-  /** Updates the identities of the due endpoints. Resolves to the time until the next call, if one is needed. */
+  /**
+   * Updates the identities of the due endpoints, and of those whose `--add-host` has an address that this host or a service
+   * has gained or lost. Resolves to the time until the next call, if one is needed.
+   */
   async retry(): Promise<number | undefined> {
+    for (const endpoint of this.#joined())
+      if (!this.#due.has(endpoint) && this.#private.isOutdated(endpoint)) this.#noteDue(endpoint, 'open');
     await allFinished([...this.#due].map(([endpoint, due]) => this.#retryOne(endpoint, due)));
     if (this.#due.size === 0) return undefined;
     const waited = this.#options.now() - Math.max(...[...this.#due.values()].map(({ since }) => since));
@@ -164,7 +162,7 @@ export class ContainerAliases {
     await this.prepare(endpoint);
     if (isComplete || isOverdue) due.state = 'open';
     await this.#update(endpoint.sandbox);
-    if (isComplete && this.#due.get(endpoint) === due) this.#due.delete(endpoint);
+    if (isComplete) this.#due.delete(endpoint);
   }
 
   #noteDue(endpoint: Endpoint, state: Due['state']): void {

@@ -88,19 +88,25 @@ test('a denied name of --add-host follows the addresses of the host and of servi
     /egress-deny-at=(\S+)/.exec(String(labelsOf('web')))?.[1];
   const first = await openNode(t);
   await first.run('web', { 'weir.egress-deny': 'git.example:22' });
-  const { ipcache, floating } = first.datapath;
+  const { ipcache, floating, balancer } = first.datapath;
   const places = [];
   for (const [addresses, changes] of [
     [ipcache.sources.host, ipcache.onHost],
     [ipcache.sources.floating, floating.onChange],
+    [first.serviceAddresses, balancer.onAddresses],
   ] as const)
     for (const change of [() => addresses.push('10.210.0.99'), () => addresses.pop()]) {
       change();
+      const { wakeUps } = first.supervisor;
       changes.emit();
+      assert.equal(first.supervisor.wakeUps, wakeUps + 1);
       await first.supervisor.runAll();
       places.push(placeIn(first));
     }
-  assert.deepEqual(places, ['cluster', '10.210.0.99', 'cluster', '10.210.0.99']);
+  assert.deepEqual(
+    places,
+    [1, 2, 3].flatMap(() => ['cluster', '10.210.0.99']),
+  );
   assert.equal(placeIn(await openNode(t, first.store, undefined, true)), 'cluster');
 });
 

@@ -107,7 +107,7 @@ export const endpointsSubsystem = defineSubsystem({
       datapath.floating.onChange,
       datapath.balancer.onAddresses,
     ])
-      changes.add(() => endpoints.aliases.noteAddresses());
+      changes.add(() => endpoints.aliases.onDue.emit());
     // Services get their addresses only after the endpoints are restored. After a failure, the task tries again.
     extensions.beforeCommit.push(async () => void (await endpoints.aliases.retry().catch(() => {})));
     guests.onChange.add((owners) => updateContainers(endpoints, owners));

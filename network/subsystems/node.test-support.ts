@@ -124,7 +124,7 @@ export async function openNode(
   for (const step of ['restore', 'serve'] as const) for (const subsystem of opened) await subsystem[step]?.();
   return {
     ...{ store, rig, datapath, policyLabels, guests, policy, revisions, endpoints, services },
-    ...{ steps, warnings, visited, supervisor },
+    ...{ steps, warnings, visited, supervisor, serviceAddresses },
     /** Starts a container. Its name is also the key of its endpoint and its sandbox. */
     async run(name: string, labels: Record<string, string> = {}): Promise<void> {
       const ids = { networkId: 'app', endpointId: name };
