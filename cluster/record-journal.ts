@@ -6,7 +6,7 @@
  * container must not wait for the disks of all hosts. Until then the change is in a journal: a file in the run folder
  * that is written before the change takes effect. It needs no sync, because a power cut also empties the datapath.
  */
-import { appendFileSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { replaceFile } from '../base/core/index.ts';
 
@@ -19,6 +19,8 @@ const SLACK = 1 << 20;
 export type RecordChange = readonly [key: string, value: unknown];
 
 export class RecordJournal {
+  /** Whether an earlier process has kept journals. Release 0.4.0 and earlier ones keep none. */
+  readonly wasKept: boolean;
   readonly #path: string;
   readonly #uncopied: () => RecordChange[];
   /** The number of characters in the file, now and after the last `compact`. */
@@ -27,6 +29,7 @@ export class RecordJournal {
 
   /** `uncopied` returns the present records in which the local copy is out of date. */
   constructor(path: string, uncopied: () => RecordChange[]) {
+    this.wasKept = existsSync(dirname(path));
     this.#path = path;
     this.#uncopied = uncopied;
   }

@@ -65,7 +65,7 @@ test('restores the records from the shared store if there is no local copy', asy
   await Promise.all([store.close(), local.close()]);
 });
 
-test('restores records that the local copy lacks if the current ones are needed', async () => {
+test('restores records that the local copy lacks if the current ones are needed, or no journal was kept', async () => {
   const store = await openEmbeddedStore({ file: join(folder, 'current.json'), log: silentLog });
   const [one, two] = [open(store, 'one'), open(store, 'two')];
   await one.records.publish(new Map([['a', 1]]));
@@ -77,6 +77,9 @@ test('restores records that the local copy lacks if the current ones are needed'
   };
   assert.deepEqual(await restored(false), ['one/a']);
   assert.deepEqual(await restored(true), ['one/a', 'one/b']);
+  // A release without journals may have put the second record into the datapath.
+  const upgraded = new SharedRecords<number>({ ...optionsOf(store, 'two'), journals: join(folder, 'none') });
+  assert.deepEqual([...(await upgraded.restore()).keys()], ['one/a', 'one/b']);
   for (const { records } of [one, two]) records.close();
   await store.close();
 });

@@ -91,7 +91,7 @@ export class SharedRecords<T> {
 
   /**
    * Reads the records of other hosts as the previous process last knew them, from the local copy and its journal. With
-   * `current`, or if there are none, it also reads the shared store, unless that does not answer within a second.
+   * `current`, without records, or if that process kept no journal, it also reads the shared store, unless that does not answer within a second.
    */
   async restore({ current = false } = {}): Promise<ReadonlyMap<string, T>> {
     const { local, store, prefix } = this.#options;
@@ -101,7 +101,7 @@ export class SharedRecords<T> {
       this.#setNamed(name, value as T | undefined, 0);
       this.#uncopied.add(name);
     }
-    if (this.#others.size > 0 && !current) return this.#others;
+    if (this.#others.size > 0 && !current && this.#journal.wasKept) return this.#others;
     const entries = store.list(prefix).catch((): Entry[] => []); // After a failure, `open` reads them later.
     const isLate = sleep(RESTORE_MS, [] as Entry[], { ref: false });
     for (const entry of await Promise.race([entries, isLate])) this.#set(entry);

@@ -75,8 +75,8 @@ export function openTraffic(
   networks.onChange.add(() => containers.connect());
   const restore = async (): Promise<void> => {
     await datapath.overlay.open();
-    // Other hosts' containers are restored from a copy on this host's disk. Release 0.4.0 and earlier ones have no
-    // journal, so their copy may lack the last seconds. An upgrade that replaces the maps therefore reads etcd too.
+    // Other hosts' containers are restored from a copy on this host's disk. New maps have only these, so an upgrade that
+    // replaces the maps reads etcd too.
     await Promise.all([hosts.restore(), containers.restore({ current: datapath.object.isMigrating })]);
   };
   const serve = (): void => {
