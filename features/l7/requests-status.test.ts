@@ -73,6 +73,50 @@ test('the status is a failure if a proxy lacks a listener, is stopped, is ending
   assert.equal(await statusOf(requests), `${fault} does not run (out of memory)`);
 });
 
+test('a proxy that ends after its last rule is no failure, although the connections of that rule had a slot', async (context) => {
+  const [rig, requests] = await serving(context);
+  rig.datapath.released.add(1);
+  await rig.datapath.enforce({ 3: KAFKA });
+  rig.closed.add(1);
+  assert.match(await statusOf(requests), /the HTTP proxy does not listen/, 'it still has open connections');
+  const { ended } = rig.http.child!;
+  await rig.after(5_001);
+  await ended;
+  assert.deepEqual(await requests.status(), {
+    state: 'ok',
+    message: 'rules for kafka',
+    details: { slots: 1 },
+  });
+  await rig.datapath.enforce({ 3: KAFKA, 4: KAFKA });
+  assert.equal(await statusOf(requests), 'ok: rules for kafka');
+});
+
+test("an earlier agent's proxy that cannot be taken over is no failure if its rules are gone", async (context) => {
+  const rig = new RequestsRig(context);
+  const { maps } = rig.datapath.object;
+  maps.released.set(1, 0);
+  rig.datapath.released.add(1);
+  maps.slot.set({ egress: 1, ingress: 0, egressAudited: 0, ingressAudited: 0 }, 1);
+  const { ended } = (rig.http.child = rig.leftover('haproxy'));
+  rig.http.before = fail;
+  const requests = await rig.start();
+  await ended;
+  assert.equal(await statusOf(requests), 'ok: no rules on requests apply');
+});
+
+test('the status is a failure if a rule needs a proxy that has not started', async (context) => {
+  const rig = new RequestsRig(context);
+  const requests = await rig.start();
+  await rig.datapath.enforce({ 3: KAFKA });
+  let finish: (path: string) => void = fail;
+  rig.datapath.redirect.open = () => new Promise((resolve) => (finish = resolve));
+  const update = rig.datapath.enforce({ 1: HTTP, 3: KAFKA });
+  assert.equal(await statusOf(requests), `${DROPPED}the HTTP proxy does not run`);
+  finish('new namespace');
+  await update;
+  assert.equal(await statusOf(requests), 'ok: rules for http, kafka');
+});
+
 test('the status reports a slot that another program has changed, and has it written again', async (context) => {
   const [rig, requests] = await serving(context);
   rig.datapath.object.maps.slot.set({ egress: 2, ingress: 0, egressAudited: 0, ingressAudited: 0 }, 7);

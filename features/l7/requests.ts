@@ -245,7 +245,8 @@ export class Requests {
   }
 
   #status(): api.Component {
-    const { assigned, exhausted } = this.#plan;
+    const { exhausted } = this.#plan;
+    const assigned = ENGINE_NAMES.flatMap((name) => this.#assignedTo(name));
     const details = { slots: assigned.length };
     const proxies = ENGINE_NAMES.map((name) => this.#proxies[name]);
     const failures = [
@@ -330,7 +331,12 @@ export class Requests {
     });
   }
 
+  /**
+   * Returns the slots that a proxy has to serve. One that was stopped after its last rule has none, although the plan can
+   * still list slots for the open connections of removed rules.
+   */
   #assignedTo(name: EngineName): Assigned[] {
+    if (!this.#proxies[name].isOpen && !this.#isNeeded(name)) return [];
     return this.#plan.assigned.filter(({ slot }) => ENGINE_OF[slot.kind] === name);
   }
 
