@@ -344,18 +344,21 @@ export function encodePolicyEntry(value: PolicyEntry, bytes: Buffer = Buffer.all
 export interface RequestEntry {
   far: number;
   near: number;
+  group: number;
 }
-export const requestEntrySize = 4;
-export const requestEntryOffset = { far: 0, near: 2 } as const;
+export const requestEntrySize = 6;
+export const requestEntryOffset = { far: 0, near: 2, group: 4 } as const;
 export function decodeRequestEntry(bytes: Buffer, at = 0): RequestEntry {
   return {
     far: bytes.readUInt16LE(at),
     near: bytes.readUInt16LE(at + 2),
+    group: bytes.readUInt16LE(at + 4),
   };
 }
-export function encodeRequestEntry(value: RequestEntry, bytes: Buffer = Buffer.alloc(4), at = 0): Buffer {
+export function encodeRequestEntry(value: RequestEntry, bytes: Buffer = Buffer.alloc(6), at = 0): Buffer {
   bytes.writeUInt16LE(value.far, at);
   bytes.writeUInt16LE(value.near, at + 2);
+  bytes.writeUInt16LE(value.group, at + 4);
   return bytes;
 }
 

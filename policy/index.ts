@@ -112,7 +112,7 @@ export { PeerIndex, type Resolution, resolver } from './resolve/resolve.ts';
 export { rulesNeedingEncryption } from './report/rule-report.ts';
 export { type RuleReport, containerNamesIn, usedLabelKeys, reportRules } from './report/rule-report.ts';
 export type { HostState } from './report/rule-warning.ts';
-export type { HeaderMatch, HttpRule, KafkaRule, Rule } from './rule.ts';
+export type { FrontendKind, HeaderMatch, HttpRule, KafkaRule, Rule } from './rule.ts';
 export type { Clause, HttpFilter, RequestFilter, RequestKind, TlsFilter } from './requests/filter.ts';
 export {
   type NameTreatment,
@@ -200,7 +200,6 @@ export type { Decision, Query } from './resolve/decide.ts';
 export { type PortSet, type Verdict } from './resolve/entry.ts';
 export { classifyPeer, openGroups } from './resolve/isolation.ts';
 export { NameSelectors } from './resolve/name-selectors.ts';
-export { viaOf } from './resolve/frontends.ts';
 export { decideFilter } from './resolve/request-entry.ts';
 export { resolve } from './resolve/resolve.ts';
 export type { PortRule } from './rule.ts';

@@ -167,7 +167,7 @@ test('the slots of the sets in the request map are not leaked', () => {
   const datapath = new MemoryDatapath();
   const { request, slot } = datapath.object.maps;
   const any = { prefixLength: 0, generation: 0, subject: 0, peer: 0, direction: 0, protocol: 0, port: 0 };
-  request.set(any, { far: 1, near: 2 });
+  request.set(any, { far: 1, near: 2, group: 0 });
   slot.setAll([
     [key(1, 2), 1],
     [key(1, 3), 2],

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RESERVED } from '../../base/identity/index.ts';
-import { containerNamesIn, DeclaredRules } from '../../policy/index.ts';
+import { containerNamesIn, DeclaredRules, type FrontendKind } from '../../policy/index.ts';
 import type { PrivateNames } from './contract.ts';
 import { appHost, containerOf, type FakeHost, fakeHost, FakeRuntime } from './host.test-support.ts';
-import type { Forwarder } from './private-names.ts';
 import { endpointsStatus } from './status.ts';
 
 const DENIES = { 'weir.egress-deny': 'git.example:22' };
@@ -14,7 +13,7 @@ const [GIT, ANY] = ['weir:alias=git.example', 'weir:alias=*.example'];
 async function hostWith(
   labels: string[],
   ofClient: Partial<PrivateNames> = {},
-  forwarders = new Map<string, Forwarder>(),
+  forwarders = new Map<string, FrontendKind>(),
 ) {
   const runtime = Object.assign(new FakeRuntime(), {
     privateNamesOf: (id: string) => ({ links: [], hosts: [], ...(id === 'id-of-client' && ofClient) }),
@@ -243,7 +242,7 @@ test('a denied name of --add-host is denied at its address, which a container ma
 });
 
 test('a denied name of --add-host follows its address to this host or a service, which opens no held endpoint', async () => {
-  const forwarders = new Map<string, Forwarder>();
+  const forwarders = new Map<string, FrontendKind>();
   const { host, aliases } = await hostWith(
     [GIT],
     { hosts: [{ name: 'git.example', address: '192.0.2.7' }] },
@@ -262,7 +261,7 @@ test('a denied name of --add-host follows its address to this host or a service,
 });
 
 test('a denied name of --add-host follows its address while the aliases are unknown', async () => {
-  const forwarders = new Map<string, Forwarder>();
+  const forwarders = new Map<string, FrontendKind>();
   const { host } = await hostWith(
     [GIT],
     { hosts: [{ name: 'git.example', address: '192.0.2.7' }] },

@@ -54,4 +54,3 @@ export { ExpectedNetworks } from './runtime-networks.ts';
 export { requireMeshSubnets } from './mesh-subnets.ts';
 export { isMountedNamespace } from './mounted-namespace.ts';
 export { BRIDGED_PREFIX } from './table.ts';
-export type { Forwarder } from './private-names.ts';

@@ -4,12 +4,15 @@
  * (policy/declared/denied-places.ts).
  */
 import { addressBytes, addressFromBytes, tryAddress } from '../../base/core/index.ts';
-import { denialsAtContainer, DENY_KEY, type Place, placeLabel } from '../../policy/index.ts';
+import {
+  denialsAtContainer,
+  DENY_KEY,
+  type FrontendKind,
+  type Place,
+  placeLabel,
+} from '../../policy/index.ts';
 import type { PrivateNames, Runtime } from './contract.ts';
 import type { Endpoint } from './endpoint.ts';
-
-/** What forwards the ports of its address to containers. A rule for an address matches neither. */
-export type Forwarder = 'host' | 'service';
 
 export interface PrivateNameOptions {
   runtime: Pick<Runtime, 'privateNamesOf'>;
@@ -18,7 +21,8 @@ export interface PrivateNameOptions {
 }
 
 interface PlaceSources {
-  forwarderOf: (address: string) => Forwarder | undefined;
+  /** Returns what forwards the ports of an address to containers. A rule for the address would not match these. */
+  forwarderOf: (address: string) => FrontendKind | undefined;
   /** Resolves when the containers that the rules of these identity labels select have their alias labels. */
   use: (labels: readonly string[]) => Promise<void>;
 }

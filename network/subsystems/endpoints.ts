@@ -14,12 +14,12 @@ import {
 } from '../../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
 import { LabelFilter } from '../../base/identity/index.ts';
+import type { FrontendKind } from '../../policy/index.ts';
 import { Claims, type Datapath, SandboxRoutes } from '../datapath/index.ts';
 import {
   type EndpointDatapath,
   Endpoints,
   endpointsStatus,
-  type Forwarder,
   guestLabels,
   withoutTasks,
   isMountedNamespace,
@@ -124,7 +124,10 @@ export const endpointsSubsystem = defineSubsystem({
 });
 
 /** Returns what forwards the ports of an address to containers. The datapath counts a service's external ones as the host's. */
-function forwarderOf({ ipcache: { sources }, balancer }: Datapath, address: string): Forwarder | undefined {
+function forwarderOf(
+  { ipcache: { sources }, balancer }: Datapath,
+  address: string,
+): FrontendKind | undefined {
   const services = balancer.list();
   if (services.some(({ addresses }) => addresses.includes(address))) return 'service';
   const others = services.flatMap(({ external = [] }) => external.map((each) => each.address));

@@ -4,7 +4,7 @@ import { RESERVED } from '../../base/identity/index.ts';
 import { type Place, placeLabel } from '../declared/denied-places.ts';
 import { Container } from './container.test-support.ts';
 import type { Query } from './decide.ts';
-import { frontendDenial, viaOf, viasIn } from './frontends.ts';
+import { frontendDenial } from './frontends.ts';
 import { decideFilter } from './request-entry.ts';
 
 const WEB = { id: 300, labels: ['weir:name=web', 'weir:network=front'] };
@@ -73,7 +73,7 @@ test('the proxy reads a denied name behind a frontend, and QUIC is denied there'
   assert.deepEqual(outcomes([deny('*:443')], 'host 443:4443'), ['direct']);
 });
 
-test('the filter of the inner port gets the denials of the outer one, and of no other port of the web', () => {
+test('the filter of the inner port gets the denials of the outer one, and of no other port', () => {
   const labels = [
     deny('all.io, a.io:80, b.io:443 PUT, c.io:8443, d.io:3000 PUT, e.io:8000-8191 PUT'),
     'container:weir.egress=web:8080 GET /, web:80, web:8443',
@@ -92,7 +92,7 @@ test('the filter of the inner port gets the denials of the outer one, and of no 
       'tls all.io b.io c.io',
       'http limited all.io a.io e.io',
       'http all.io a.io c.io',
-      'http all.io a.io d.io e.io',
+      'http all.io a.io d.io',
       'http limited e.io',
       'http all.io a.io',
     ],
@@ -123,7 +123,7 @@ test('a copy has a filter only where its entry has one, so that no slot is waste
   const labels = [deny('a.io:443 PUT'), 'container:weir.egress=web:8080 GET /'];
   const copies = new Container(labels)
     .resolve(WEB)
-    .requests.filter(({ via, port }) => via !== undefined && port === 8080);
+    .requests.filter(({ forGroup, port }) => forGroup !== undefined && port === 8080);
   assert.deepEqual(
     copies.map(({ peer, far, near }) => [peer, far?.kind, near?.kind]),
     [
@@ -133,19 +133,42 @@ test('a copy has a filter only where its entry has one, so that no slot is waste
   );
 });
 
-test('a range of ports has the copies of all its ports', () => {
-  assert.deepEqual(viasIn({ port: 0, portBits: 9 }), [viaOf(80), viaOf(81)]);
-  assert.deepEqual(viasIn({ port: 256, portBits: 8 }), [viaOf(443), viaOf(81)]);
-  assert.deepEqual(viasIn({ port: 8443, portBits: 16 }), [viaOf(8443)]);
+test('a port inside a range has the denials of both, and the rest of the range only its own', () => {
+  const labels = [deny('in.io:80 PUT, range.io:8000-8191 PUT, one.io:8100 PUT')];
+  assert.deepEqual(outcomes(labels, 'host 8100:80', 'host 8101:80', 'host 8000:80'), [
+    'http in.io range.io one.io',
+    'http in.io range.io',
+    'http in.io range.io',
+  ]);
 });
 
-test('nothing passes to a backend outside if the two ports have different filters', () => {
-  const layersTo = (entry: string): unknown => {
+test('ports with the same denials share their copies', () => {
+  const { requests } = new Container([deny('a.io, b.io:8000-8191 PUT')]).resolve(WEB);
+  assert.deepEqual(new Set(requests.flatMap(({ forGroup }) => forGroup ?? [])), new Set([1, 2]));
+});
+
+test('beyond eight groups, the highest ports share their denials, and none is lost', () => {
+  const entries = [9, 8, 7, 6, 5, 4, 3, 2, 1].map((at) => `${at}.io:300${at} PUT`);
+  const paths = ['host 3007:3001', 'host 3008:3001', 'host 3009:3001', 'host 3009:22'];
+  assert.deepEqual(outcomes([deny(entries.join())], ...paths), [
+    'http 7.io 1.io',
+    'http 9.io 8.io 1.io',
+    'http 9.io 8.io 1.io',
+    'http 9.io',
+  ]);
+});
+
+test('a backend outside gets the denials of both ports, and keeps the rules for its address', () => {
+  const filterTo = (port: number, ...labels: string[]): string => {
     const world = { id: RESERVED.world, labels: [] };
-    const query = { direction: 'egress', peer: world, sameNetwork: false, protocol: 6, port: 8443 } as const;
-    const { requests } = new Container([deny(entry)]).resolve();
-    assert.ok(requests.every(({ peer, via }) => via === undefined || peer !== world.id));
-    return decideFilter(requests, { ...query, frontend: { kind: 'service', port: 443 } })?.layers;
+    const query = { direction: 'egress', peer: world, sameNetwork: false, protocol: 6, port } as const;
+    const { requests } = new Container(labels).resolve();
+    const filter = decideFilter(requests, { ...query, frontend: { kind: 'service', port: 443 } })!;
+    const names = filter.denied!.map(({ match }) => `${match.name}${match.anyHost ? '!' : ''}`);
+    return [filter.layers.flat().length, ...names].join(' ');
   };
-  assert.deepEqual(['a.io', 'a.io, b.io:443, *:443'].map(layersTo), [[], [[]]]);
+  assert.equal(filterTo(8080, deny('a.io, b.io:8080 PUT')), '0 a.io b.io');
+  assert.equal(filterTo(8080, deny('a.io'), 'container:weir.egress=world:8080 GET /'), '1 a.io');
+  // The name may lead to the service, which therefore refuses other protocols than TLS.
+  assert.equal(filterTo(443, deny('a.io:443')), '0 a.io!');
 });

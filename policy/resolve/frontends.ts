@@ -5,8 +5,12 @@
  * of a container. So `weir.egress-deny=host:2222` also has a policy entry for a peer that stands for all frontends of the host.
  *
  * The proxy must likewise read the names that are denied on the outer port, which is 80 with `-p 80:8080`. The request map
- * has a filter with these denials, for the peer PEER_FRONTEND. If the inner port has a filter too, the connection needs both.
- * So each request entry has a copy that includes the denials of the outer port. The copy's `via` says which port that is.
+ * has a filter with these denials, for the peer PEER_FRONTEND. If the inner port has a filter too, the connection needs both,
+ * and the datapath cannot combine filters. So outer ports with the same denials form a numbered "group", and each request
+ * entry has a copy for each group, which includes that group's denials.
+ *
+ * For example, `a.io:80 PUT, b.io:8080 PUT` makes port 80 group 1, and port 8080 group 2. A connection through `-p 80:8080`
+ * finds group 1 in the entry of PEER_FRONTEND for port 80. It then uses the copy of port 8080 for group 1, which has both.
  */
 import { type Decision, longestMatch, type Query, type UsedFrontend } from './decide.ts';
 import { entryMatch, FRONTEND_PEERS, type PolicyEntry } from './entry.ts';
@@ -25,17 +29,31 @@ export function frontendDenial(entries: readonly PolicyEntry[], query: Query): F
   );
 }
 
-/** The outer ports that have copies of their own. */
-const OWN_VIAS: readonly number[] = [80, 443, 8443];
+/**
+ * Each group multiplies a container's filters, of which the proxy can hold only so many.
+ * @limit policy | ports with different denied requests in `weir.egress-deny` that weir tells apart at published ports and
+ * services | The highest ports share their denials there, so a request that is denied on one of them may be denied on
+ * another. Use the same denials for several ports.
+ */
+const MAX_GROUPS = 8;
 
-/** Returns the `via` for an outer port. The ports besides those of the web share one, which has the denials of them all. */
-export function viaOf(port: number): number {
-  return OWN_VIAS.includes(port) ? OWN_VIAS.indexOf(port) + 1 : OWN_VIAS.length + 1;
+export interface FrontendGroups<Denial> {
+  /** The group of each outer port, counted from 1. */
+  numbers: number[];
+  /** The denials of each group. */
+  denials: Map<number, Set<Denial>>;
 }
 
-/** Returns the `via` of each outer port in a prefix of ports. */
-export function viasIn({ port, portBits }: { port: number; portBits: number }): number[] {
-  const size = 2 ** (16 - portBits);
-  const ports = OWN_VIAS.filter((each) => each >= port && each < port + size);
-  return (size > 1 ? [...ports, 0] : [port]).map(viaOf);
+/** Divides outer ports into groups. Each port is given as its denials, in a fixed order. */
+export function frontendGroups<Denial>(ports: readonly (readonly Denial[])[]): FrontendGroups<Denial> {
+  const isSame = (one: readonly Denial[], other: readonly Denial[]): boolean =>
+    one.length === other.length && one.every((denial, at) => denial === other[at]);
+  const distinct = ports.filter((port, at) => ports.findIndex((each) => isSame(each, port)) === at);
+  const denials = new Map<number, Set<Denial>>();
+  const numbers = ports.map((port) => {
+    const group = Math.min(distinct.findIndex((each) => isSame(each, port)) + 1, MAX_GROUPS);
+    denials.set(group, new Set([...(denials.get(group) ?? []), ...port]));
+    return group;
+  });
+  return { numbers, denials };
 }

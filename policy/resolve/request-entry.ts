@@ -12,8 +12,7 @@ import type { RequestFilter } from '../requests/filter.ts';
 import { filterText } from '../requests/filter-text.ts';
 import type { Query } from './decide.ts';
 import { type Direction, PEER_ANY, PEER_NETWORK, PEER_FRONTEND, PEER_WORLD } from './entry.ts';
-import { viaOf } from './frontends.ts';
-import { classifyPeer, isOtherMachine, isOutside } from './isolation.ts';
+import { classifyPeer, isOutside } from './isolation.ts';
 import { prefixCovers } from './port-prefix.ts';
 
 /** "near" if the peer shares a network with the endpoint or is another host of the cluster; otherwise "far" (entry.ts). */
@@ -26,15 +25,18 @@ export interface RequestKey {
   peer: number;
   port: number;
   portBits: number;
-  /** Set in the copies for connections through a frontend (frontends.ts). */
-  via?: number | undefined;
+  /** Set in a copy: the group of frontends whose denials it includes (frontends.ts). */
+  forGroup?: number | undefined;
 }
 
 /**
  * The filters for a peer's far and near connections. They already include the rules for its class and for any peer.
  * Without a filter, all requests pass.
  */
-export interface RequestEntry extends RequestKey, Partial<Record<Distance, RequestFilter>> {}
+export interface RequestEntry extends RequestKey, Partial<Record<Distance, RequestFilter>> {
+  /** Set for PEER_FRONTEND: the group of these ports. */
+  group?: number;
+}
 
 /**
  * Returns the peers whose rules apply to an identity or class, in the order of the datapath's lookups. The identity of a
@@ -76,15 +78,12 @@ export function decideFilter(entries: readonly RequestEntry[], query: Query): Re
   const distance = distanceOf(query);
   const key = { direction, peer: peer.range ?? peer.id, port, portBits: 16 };
   const entriesOf = (id: number): RequestEntry[] => entries.filter((entry) => entry.peer === id);
-  const filterAt = (via?: number): RequestFilter | undefined =>
-    lookUp(entriesOf, { ...key, via }, distance)?.[distance];
-  if (query.frontend === undefined) return filterAt();
-  const { port: used } = query.frontend;
-  const [inner, outer] = [filterAt(), longestMatch(entriesOf(PEER_FRONTEND), { ...key, port: used })?.far];
-  if (!differ(inner, outer)) return inner ?? outer;
-  if (!isOtherMachine(peer.id)) return filterAt(viaOf(used));
-  // Other machines have no copies. Nothing passes if the inner filter may lack a denial.
-  return used === port ? inner : { kind: 'http', layers: [[]] };
+  const filterAt = (forGroup?: number): RequestFilter | undefined =>
+    lookUp(entriesOf, { ...key, forGroup }, distance)?.[distance];
+  const inner = filterAt();
+  const outer =
+    query.frontend && longestMatch(entriesOf(PEER_FRONTEND), { ...key, port: query.frontend.port });
+  return differ(inner, outer?.far) ? filterAt(outer?.group) : (inner ?? outer?.far);
 }
 
 function distanceOf({ peer, sameNetwork }: Query): Distance {
@@ -104,7 +103,7 @@ function longestMatch<Entry extends RequestKey>(
   const wanted = { port: key.port, bits: key.portBits };
   let best: Entry | undefined;
   for (const entry of entries) {
-    if (entry.direction !== key.direction || entry.via !== key.via) continue;
+    if (entry.direction !== key.direction || entry.forGroup !== key.forGroup) continue;
     if (entry.portBits <= (best?.portBits ?? -1)) continue;
     if (prefixCovers({ port: entry.port, bits: entry.portBits }, wanted)) best = entry;
   }

@@ -48,8 +48,8 @@ import {
   PEER_WORLD,
   type PortSet,
 } from './entry.ts';
-import { viasIn } from './frontends.ts';
-import { isOtherMachine, isOutside } from './isolation.ts';
+import { type FrontendGroups, frontendGroups } from './frontends.ts';
+import { isOutside } from './isolation.ts';
 import { portSetsOfRule } from './item-ports.ts';
 import { DISTANCES, lookupOrder, type RequestEntry, type RequestKey } from './request-entry.ts';
 
@@ -175,6 +175,9 @@ class Allows {
    * The proxy can hold a limited number of different filters.
    */
   readonly #secrets: LabelSecrets;
+  /** The ports of PEER_FRONTEND in ascending order, and their groups (frontends.ts). */
+  readonly #outerPorts: PortSet[];
+  readonly #groups: FrontendGroups<Allow>;
   #count = 0;
 
   constructor(direction: Direction, subject: Subject, restricted: readonly PortSet[]) {
@@ -206,6 +209,11 @@ class Allows {
           subject.namedPeersOf(names),
         );
       }
+    const outer = this.#allowsFor([PEER_FRONTEND]);
+    this.#outerPorts = this.portsOf(PEER_FRONTEND).toSorted((a, b) => a.port - b.port);
+    this.#groups = frontendGroups(
+      this.#outerPorts.map((set) => outer.filter(({ ports }) => covers(ports, set))),
+    );
   }
 
   get peers(): number[] {
@@ -230,12 +238,14 @@ class Allows {
   entriesOf(peer: number, set: PortSet, isShared: boolean): RequestEntry[] {
     const key = { direction: this.#direction, peer, port: set.port, portBits: set.portBits };
     const own = this.#withFilters(key, [], isShared);
-    if (peer === PEER_FRONTEND || isOtherMachine(peer)) return [own];
-    const denials = this.#allowsFor([PEER_FRONTEND]);
-    const viasOf = ({ ports }: Allow): number[] => ports.flatMap(viasIn);
-    const copies = [...new Set(denials.flatMap(viasOf))].map((via) => {
-      const outer = denials.filter((each) => viasOf(each).includes(via));
-      const { far, near, ...copy } = this.#withFilters({ ...key, via }, outer, isShared);
+    if (peer === PEER_FRONTEND) {
+      const at = this.#outerPorts.findIndex(
+        ({ port, portBits }) => port === set.port && portBits === set.portBits,
+      );
+      return [{ ...own, group: this.#groups.numbers[at]! }];
+    }
+    const copies = Array.from(this.#groups.denials, ([forGroup, outer]) => {
+      const { far, near, ...copy } = this.#withFilters({ ...key, forGroup }, outer, isShared);
       // Without a filter of its own, a connection gets that of PEER_FRONTEND.
       return { ...copy, ...(own.far && far && { far }), ...(own.near && near && { near }) };
     });
@@ -243,7 +253,7 @@ class Allows {
   }
 
   /** `outer` are the denials of another port that apply too. */
-  #withFilters(key: RequestKey, outer: readonly Allow[], isShared: boolean): RequestEntry {
+  #withFilters(key: RequestKey, outer: Iterable<Allow>, isShared: boolean): RequestEntry {
     const [entry, set]: [RequestEntry, PortSet] = [{ ...key }, { ...key, protocol: TCP }];
     for (const distance of DISTANCES) {
       const covering = this.#allowsFor(lookupOrder(key.peer, distance)).filter(({ ports }) =>

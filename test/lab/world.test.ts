@@ -35,6 +35,23 @@ after(async () => {
 });
 
 world.test(
+  "a service with a backend outside has the denied requests of its own port and of the backend's",
+  async (host) => {
+    const service = ['abroad', '--network', 'inland', '--port', '8080', '--backend', `${WORLD}:80`];
+    await host.weir('service', 'create', ...service);
+    const labels = ['weir.egress-deny=inner.example, outer.example:8080 GET /, other.example:8081 GET /'];
+    await start(host, 'picky', { network: 'inland', labels });
+    const curl = ['curl', '-s', ...CURL_RETRY, '-o', '/dev/null', '-w', '%{http_code}', 'abroad:8080'];
+    const statuses = [];
+    for (const name of ['other', 'inner', 'outer'])
+      statuses.push(await host.runIn('picky', ...curl, '-H', `Host: ${name}.example`));
+    assert.deepEqual(statuses, ['200', '403', '403']);
+    await remove(host, 'picky');
+    await host.weir('service', 'delete', 'abroad');
+  },
+);
+
+world.test(
   'a container reaches the world although FORWARD drops, with the source address of the host',
   async (host) => {
     const sniffer = neighbour.background(['tcpdump', '-lnni', 'eth0', '-c', '1', 'tcp dst port 80']);

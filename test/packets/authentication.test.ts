@@ -152,7 +152,7 @@ for (const { family, web, db, client, host, world, uplink } of CASTS) {
     start('encrypted');
     requireFor('egress');
     const key = { prefixLength: 128, generation: rig.generation, subject: web.identity, peer: PEER_ANY };
-    rig.maps.request.set({ ...key, direction: 2, protocol: 6, port: 80 }, { far: 7, near: 7 });
+    rig.maps.request.set({ ...key, direction: 2, protocol: 6, port: 80 }, { far: 7, near: 7, group: 0 });
     rig.maps.slot.set({ egress: 7, ingress: 0, egressAudited: 0, ingressAudited: 0 }, 1);
     rig.configure({ proxy: rig.ifindex('uplink') });
     assert.equal(send(leaving(web), syn).bytes.toString('hex', 0, 6), '02776c37ffff');

@@ -212,7 +212,7 @@ function proxyKinds(cast: Cast): Kind[] {
       direction: 2,
       protocol: TCP,
     };
-    for (const port of [80, 8080]) rig.maps.request.set({ ...key, port }, { far: 1, near: 1 });
+    for (const port of [80, 8080]) rig.maps.request.set({ ...key, port }, { far: 1, near: 1, group: 0 });
     rig.maps.slot.set({ egress: 1, ingress: 0, egressAudited: 0, ingressAudited: 0 }, 1);
     rig.configure({ proxy: rig.ifindex('bridge') });
   };

@@ -1,5 +1,5 @@
 /** Denials that go by the frontend which a container has used. A port of the host leads to port 80 of web. */
-import { FRONTEND_PEERS, PEER_FRONTEND, viaOf } from '../../policy/index.ts';
+import { FRONTEND_PEERS, PEER_FRONTEND } from '../../policy/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { balance, serviceAddress } from './balanced.ts';
 import { type Case, delivered, leaving, packetFrom, pass, runCases } from './case.ts';
@@ -24,13 +24,14 @@ for (const cast of CASTS) {
     publish(rig, web);
     rig.policy([...isolation(), entry]);
   };
-  const writeSets = (rig: Rig, port: number, [outer = 0, inner = 0, both = 0]: number[]): void => {
+  const writeSets = (rig: Rig, port: number, [outer = 0, inner = 0, both = 0, group = 1]: number[]): void => {
     const { generation } = rig.maps.config.get(0)!;
     const key = { prefixLength: 128, generation, subject: client.identity, direction: 2, protocol: TCP };
     const ofInner = { ...key, peer: PEER_ANY, port: 80 };
-    if (outer !== 0) rig.maps.request.set({ ...key, peer: PEER_FRONTEND, port }, { far: outer, near: outer });
-    rig.maps.request.set(ofInner, { far: inner, near: inner });
-    rig.maps.request.set({ ...ofInner, protocol: viaOf(port) }, { far: both, near: both });
+    if (outer !== 0)
+      rig.maps.request.set({ ...key, peer: PEER_FRONTEND, port }, { far: outer, near: outer, group });
+    rig.maps.request.set(ofInner, { far: inner, near: inner, group: 0 });
+    rig.maps.request.set({ ...ofInner, protocol: TCP + group }, { far: both, near: both, group: 0 });
     for (const egress of [OUTER, INNER, BOTH])
       rig.maps.slot.set({ egress, ingress: 0, egressAudited: 0, ingressAudited: 0 }, egress);
     rig.configure({ proxy: rig.ifindex('uplink') });
@@ -102,19 +103,28 @@ for (const cast of CASTS) {
       gets('both ports may have the same set', PORT, [OUTER, OUTER], OUTER),
       gets('the inner set stays if the outer port has none', PORT, [0, INNER, BOTH], INNER),
       gets('drops a connection whose combined set is missing', PORT, [OUTER, INNER]),
-      ...[80, 443, 8443, PORT].map((port) =>
-        gets(`the sets of port ${port} and of the inner one are combined`, port, [OUTER, INNER, BOTH], BOTH),
+      ...[1, 8].map((group) =>
+        gets(
+          `the sets of both ports are combined for group ${group}`,
+          PORT,
+          [OUTER, INNER, BOTH, group],
+          BOTH,
+        ),
       ),
-      {
-        name: 'a backend outside gets no combined set, which would lack the rules for its address',
+      ...[PORT, 80].map((port): Case => ({
+        name: `a backend outside gets the combined set of the ports ${port} and 80`,
         where: leaving(client),
         given: (rig) => {
-          balance(rig, cast, [{ address: world.ip, port: 80 }], { port: PORT });
-          writeSets(rig, PORT, [OUTER, INNER, BOTH]);
+          balance(rig, cast, [{ address: world.ip, port: 80 }], { port });
+          writeSets(rig, port, [OUTER, INNER, BOTH]);
         },
-        packet: toService,
-        verdict: 'DROP_NO_REQUEST_PROXY',
-      },
+        packet: toService.tcp({ destinationPort: port }),
+        verdict: 'redirect',
+        becomes: toService
+          .ip({ destination: world.ip, ttl: 63 })
+          .tcp({ destinationPort: 80 })
+          .ethernet({ source: `02:77:6c:37:00:0${BOTH}`, destination: '02:77:6c:37:ff:ff' }),
+      })),
     ],
     family,
   );

@@ -40,7 +40,7 @@ for (const cast of CASTS) {
     rig.place(web, { flags, identity: db.identity });
     rig.policy([]);
     const key = { prefixLength: 128, generation: rig.generation, subject: db.identity, peer: 0 };
-    rig.maps.request.set({ ...key, direction: 1, protocol: TCP, port: 8080 }, { far: 1, near: 1 });
+    rig.maps.request.set({ ...key, direction: 1, protocol: TCP, port: 8080 }, { far: 1, near: 1, group: 0 });
   };
 
   runCases(

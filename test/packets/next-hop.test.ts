@@ -65,7 +65,7 @@ for (const cast of CASTS) {
       protocol: TCP,
       port: 80,
     };
-    rig.maps.request.set(key, { far: 1, near: 1 });
+    rig.maps.request.set(key, { far: 1, near: 1, group: 0 });
     rig.maps.slot.set({ egress: 0, ingress: 1, egressAudited: 0, ingressAudited: 0 }, 1);
     rig.configure({ proxy: rig.ifindex('bridge') });
   };

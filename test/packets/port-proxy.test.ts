@@ -21,7 +21,7 @@ const OUTSIDE = { from: 'uplink' };
 function checkRequests({ identity: subject }: Role, side: 'ingress' | 'egress'): void {
   const direction = PolicyDirection[side === 'ingress' ? 'DIRECTION_INGRESS' : 'DIRECTION_EGRESS'];
   const key = { prefixLength: 128, generation: rig.generation, subject, peer: PEER_ANY, direction };
-  rig.maps.request.set({ ...key, protocol: TCP, port: 80 }, { far: SET, near: SET });
+  rig.maps.request.set({ ...key, protocol: TCP, port: 80 }, { far: SET, near: SET, group: 0 });
   rig.maps.slot.set({ egress: 0, ingress: 0, egressAudited: 0, ingressAudited: 0, [side]: SET }, SLOT);
   rig.configure({ proxy: rig.ifindex('bridge') });
 }

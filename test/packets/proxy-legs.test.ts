@@ -62,7 +62,7 @@ const rules =
       protocol: TCP,
       port,
     };
-    rig.maps.request.set(key, typeof sets === 'number' ? { far: sets, near: sets } : sets);
+    rig.maps.request.set(key, typeof sets === 'number' ? { far: sets, near: sets, group: 0 } : sets);
   };
 
 /** Begins a generation that allows everything, and has no rules on requests. */
@@ -123,12 +123,17 @@ for (const cast of CASTS) {
   const datagram = syn.udp({ destinationPort: 80 });
 
   const choices = [
-    gets('a client of the same network gets the near set', syn, { ingress: 1 }, ofDb({ near: 1, far: 2 })),
+    gets(
+      'a client of the same network gets the near set',
+      syn,
+      { ingress: 1 },
+      ofDb({ near: 1, far: 2, group: 0 }),
+    ),
     caseOf(
       'a client of another network gets the far set',
       [leaving(stranger), ofStranger],
       proxied(ofStranger, { ingress: 2 }),
-      after(ofDb({ near: 1, far: 2 })),
+      after(ofDb({ near: 1, far: 2, group: 0 })),
     ),
     gets(
       'the set for a client’s network precedes that for all',
@@ -152,7 +157,7 @@ for (const cast of CASTS) {
       ofWeb(1),
       ofWeb(2, PEER_WORLD),
     ),
-    byOther('another host gets the near set', 1, 0, ofDb({ near: 1, far: 2 })),
+    byOther('another host gets the near set', 1, 0, ofDb({ near: 1, far: 2, group: 0 })),
     byOther('the set for other hosts precedes that for all', 2, 0, ofDb(1), ofDb(2, IDENTITY.node)),
     byOther(
       'the set for other hosts applies to one in a CIDR',

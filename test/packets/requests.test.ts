@@ -26,7 +26,7 @@ for (const { family, db, web, world } of CASTS) {
       protocol: 6,
       port: 80,
     };
-    rig.maps.request.set(key, { far: SET, near: SET });
+    rig.maps.request.set(key, { far: SET, near: SET, group: 0 });
     rig.configure({ proxy: rig.ifindex('uplink') });
   };
   const withProxy = (rig: Rig): void => {
@@ -50,7 +50,7 @@ for (const { family, db, web, world } of CASTS) {
   const withLostRules = (rig: Rig): void => {
     const { generation } = rig.maps.config.get(0)!;
     const key = { prefixLength: 128, generation, peer: 0, protocol: 6, port: 80 };
-    rig.maps.request.set({ ...key, subject: web.identity, direction: 2 }, { far: SET, near: SET });
+    rig.maps.request.set({ ...key, subject: web.identity, direction: 2 }, { far: SET, near: SET, group: 0 });
     rig.maps.slot.set({ egress: SET, ingress: 0, egressAudited: 0, ingressAudited: 0 }, SLOT);
     rig.configure({ proxy: rig.ifindex('uplink') });
     pass(rig, leaving(web), outbound);

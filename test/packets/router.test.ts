@@ -57,7 +57,10 @@ for (const { family, client, everyone, host, partner, stranger, unused, web, wor
       [PEER_ANY, 0],
       [partner.identity, 1],
     ] as const)
-      rig.maps.request.set({ ...key, peer, direction: 2, protocol: 6, port: 80 }, { far: set, near: set });
+      rig.maps.request.set(
+        { ...key, peer, direction: 2, protocol: 6, port: 80 },
+        { far: set, near: set, group: 0 },
+      );
   };
 
   runCases(

@@ -221,7 +221,7 @@ for (const cast of CASTS) {
   const proxy = { program: 'from_l7', device: 'uplink' } as const;
   const withProxy = (): void => {
     const key = { prefixLength: 128, generation: rig.generation, peer: 0, protocol: TCP, port: 80 };
-    rig.maps.request.set({ ...key, subject: db.identity, direction: 1 }, { far: 7, near: 7 });
+    rig.maps.request.set({ ...key, subject: db.identity, direction: 1 }, { far: 7, near: 7, group: 0 });
     rig.maps.slot.set({ egress: 0, ingress: 7, egressAudited: 0, ingressAudited: 0 }, 1);
     rig.configure({ proxy: rig.ifindex('uplink') });
   };

@@ -22,6 +22,7 @@
 struct request_entry {
 	__u16 far;
 	__u16 near;
+	__u16 group; /* only for PEER_FRONTEND: the group of these ports (policy/frontends.h) */
 };
 
 /*

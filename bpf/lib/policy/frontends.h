@@ -6,7 +6,8 @@
  * that stands for all frontends of its kind.
  *
  * The proxy must likewise read the names that are denied on the frontend's port, besides the client's L7 rules for the
- * port behind it. The agent prepares a set for each such combination (policy/resolve/frontends.ts).
+ * port behind it. The agent prepares a set for each such combination. Its key has the number of the frontend's group
+ * added to the protocol (policy/resolve/frontends.ts).
  */
 #pragma once
 #include "../context.h"
@@ -24,16 +25,6 @@ static __always_inline bool uses_frontend(struct context *context)
 {
 	return context->service.translated &&
 	       (context->service.is_virtual || !is_other_machine(responder_of(context)->identity));
-}
-
-/* Returns what replaces the protocol in the keys of the combined sets for a frontend's port. Same as `viaOf`. */
-static __always_inline __u8 via_of(__be16 port)
-{
-	if (port == bpf_htons(80))
-		return 1;
-	if (port == bpf_htons(443))
-		return 2;
-	return port == bpf_htons(8443) ? 3 : 4;
 }
 
 /*
@@ -54,11 +45,8 @@ static __always_inline __u16 frontend_set(struct context *context, struct policy
 		return set;
 	if (!set || set == outer->far)
 		return outer->far;
-	/* Other machines have no combined sets, because DNS answers add thousands of them. Few are backends. */
-	if (is_other_machine(peer))
-		return port == context->service.frontend_port ? set : SET_MISSING;
 	key->port = port;
-	key->protocol = via_of(context->service.frontend_port);
+	key->protocol = IPPROTO_TCP + outer->group;
 	return set_find(key, peer, class) ?: SET_MISSING;
 }
 

@@ -241,7 +241,7 @@ export class RequestMap implements RequestSets, PeerTable {
       if (key.generation === generation)
         insert(table, key.subject, {
           ...fromMapKey(key),
-          ...(key.protocol !== TCP && { via: key.protocol }),
+          ...(key.protocol !== TCP && { forGroup: key.protocol - TCP }),
           ...sets,
         });
     const used = setsIn(table);
@@ -288,7 +288,9 @@ export class RequestMap implements RequestSets, PeerTable {
   }
 
   #write(generation: number, entries: readonly SubjectEntry[]): void {
-    this.#maps.request.setAll(entries.map((owned) => [requestKey(generation, owned), owned[1]]));
+    this.#maps.request.setAll(
+      entries.map((owned) => [requestKey(generation, owned), { group: 0, ...owned[1] }]),
+    );
   }
 
   #delete(generation: number, entries: readonly SubjectEntry[]): void {
@@ -308,7 +310,7 @@ export class RequestMap implements RequestSets, PeerTable {
 }
 
 function requestKey(generation: number, [subject, entry]: SubjectEntry): PolicyKey {
-  return toMapKey(generation, subject, { ...entry, protocol: entry.via ?? TCP });
+  return toMapKey(generation, subject, { ...entry, protocol: TCP + (entry.forGroup ?? 0) });
 }
 
 function setsIn(table: RequestTable): Set<number> {
@@ -425,15 +427,15 @@ function pairsBetween(
   const entriesFor = (subject: number, peer: number): RequestKey[] =>
     lookupOrder(peer, distance).flatMap((each) => table.get(subject)?.get(each) ?? []);
   const entries = [...entriesFor(client, server), ...entriesFor(server, client)];
-  const vias = [...new Set(entries.map(({ via }) => via))];
+  const groups = [...new Set(entries.map(({ forGroup }) => forGroup))];
   return entries
-    .filter(({ via }) => via === undefined)
+    .filter(({ forGroup }) => forGroup === undefined)
     .flatMap(({ port, portBits }) => {
       const setOf = (subject: number, key: Omit<RequestKey, keyof Ports>): number =>
         valueAt(table, { subject, key: { ...key, port, portBits }, distance }) ?? 0;
       const ingress = setOf(server, { direction: 'ingress', peer: client });
-      return vias.map((via) => ({
-        egress: setOf(client, { direction: 'egress', peer: server, via }),
+      return groups.map((forGroup) => ({
+        egress: setOf(client, { direction: 'egress', peer: server, forGroup }),
         ingress,
       }));
     });

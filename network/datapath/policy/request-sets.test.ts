@@ -81,13 +81,36 @@ test('listeners learn of a forgotten set, but not before the first policy of the
 });
 
 test('a copy for a frontend has a key of its own, and keeps its set after a restart', () => {
-  const entries = [entry(PEER, '/1'), { ...entry(PEER, '/2'), via: 2 }, { ...PORT, peer: PEER_ANY, via: 2 }];
+  const entries = [
+    entry(PEER, '/1'),
+    { ...entry(PEER, '/2'), forGroup: 2 },
+    { ...PORT, peer: PEER_ANY, forGroup: 2 },
+  ];
   const first = setUp();
   first.replace(0, { [WEB]: entries });
   assert.deepEqual(first.written().toSorted(), [`${WEB} ${PEER} 1`, `${WEB} ${PEER} 2`]);
   const { requests, replace } = setUp(first.fake);
   replace(1, { [WEB]: entries });
   assert.deepEqual(requests.setsOf(WEB), [1, 2]);
+});
+
+test('the entry of a frontend has its group, which is added to the protocol of the copies', () => {
+  const { fake, replace } = setUp();
+  replace(0, {
+    [WEB]: [
+      { ...entry(PEER_FRONTEND, '/1'), group: 2 },
+      { ...entry(PEER, '/2'), forGroup: 2 },
+    ],
+  });
+  assert.deepEqual(
+    [...fake.maps.request.entries()]
+      .filter(([{ peer }]) => peer !== PEER_ANY)
+      .map(([{ protocol }, { group }]) => [protocol, group]),
+    [
+      [6, 2],
+      [8, 0],
+    ],
+  );
 });
 
 test('after a restart, only the sets in force keep their numbers, and new ones follow the highest', () => {
@@ -136,7 +159,15 @@ test('the sets that a client and a server have for each other are paired on thei
     [PEER_ANY, 0],
     [DB, 6],
   ] as const)
-    insert(table, WEB, { direction: 'egress', peer, port: 80, portBits: 16, via: 2, far: set, near: set });
+    insert(table, WEB, {
+      direction: 'egress',
+      peer,
+      port: 80,
+      portBits: 16,
+      forGroup: 2,
+      far: set,
+      near: set,
+    });
   assert.deepEqual(
     pairs(false).filter((pair) => /^[16]/.test(pair)),
     ['1+0', '1+2', '6+0', '6+2'],

@@ -7,10 +7,10 @@
  * for each of two "distances": `near` for a peer on a shared network or another host of the cluster, and `far` for all
  * others.
  */
-import { type Distance, lookUp, type RequestKey } from '../../../policy/index.ts';
+import { type Distance, lookUp, type RequestEntry, type RequestKey } from '../../../policy/index.ts';
 
 /** An entry with the number of a set for each distance; 0 for none. */
-export type SetEntry = RequestKey & Record<Distance, number>;
+export type SetEntry = Omit<RequestEntry, Distance> & Record<Distance, number>;
 
 /** Entries by subject and peer. Subjects without entries are absent. */
 export type RequestTable<Entry = SetEntry> = Map<number, Map<number, Entry[]>>;
