@@ -62,23 +62,23 @@ export class NetworkCommands {
    * Like `create`, but accepts `weir.span=cluster` on a host that is in no cluster yet, as for the network of
    * Kubernetes' pods.
    */
-  createBeforeCluster(request: api.NetworkSpec): Promise<void> {
-    return this.alone(() => createBeforeCluster(this.#parts, requestedSpec(request, driverName())));
+  async createBeforeCluster(request: api.NetworkSpec): Promise<void> {
+    await this.alone(() => createBeforeCluster(this.#parts, requestedSpec(request, driverName())));
   }
 
   /**
    * A network from `createBeforeCluster` may exist only in weir, and not in Docker. If it has no containers, this
-   * removes it and creates it again, so that Docker gets it too. Resolves to whether it did.
+   * removes it and creates it again, so that Docker gets it too. If Docker refuses it, this resolves to its new ID.
    */
-  offerToDocker(id: string): Promise<boolean> {
+  offerToDocker(id: string): Promise<string | undefined> {
     const { networks, networkSpecs, ownNetworks, endpoints } = this.#parts;
     return this.alone(async () => {
       const spec = networks.find(id)?.spec;
-      if (spec === undefined || !networkSpecs.isMissingInDocker(id)) return false;
-      if (endpoints.list().some(({ networkId }) => networkId === id)) return false;
+      if (spec === undefined || !networkSpecs.isMissingInDocker(id)) return undefined;
+      if (endpoints.list().some(({ networkId }) => networkId === id)) return undefined;
       await ownNetworks.remove(id);
-      await createBeforeCluster(this.#parts, spec);
-      return true;
+      const created = await createBeforeCluster(this.#parts, spec);
+      return created.isRefused ? created.id : undefined;
     });
   }
 
@@ -146,8 +146,10 @@ async function create(parts: Sources, request: api.NetworkSpec): Promise<api.Net
 async function createBeforeCluster(
   { networkSpecs, endpoints }: Sources,
   spec: DockerNetworkSpec,
-): Promise<void> {
-  await endpoints.setNetworkName(await networkSpecs.createBeforeCluster(spec), spec.Name);
+): ReturnType<RuntimeNetworks['createBeforeCluster']> {
+  const created = await networkSpecs.createBeforeCluster(spec);
+  await endpoints.setNetworkName(created.id, spec.Name);
+  return created;
 }
 
 async function remove(parts: Sources, text: string): Promise<api.Network> {

@@ -141,7 +141,10 @@ test('a cluster-wide network on a single host is created in Docker, which may us
   const expected = new ExpectedNetworks(STOPPED_CLOCK, () => false);
   const change = { create: async () => [...expected.beforeCluster].join() };
   const specs = runtimeNetworks(host, { isThere: true, removed: [], change, expected });
-  assert.equal(await specs.createBeforeCluster(specOf('wide', WIDE)), '10.7.0.0/24');
+  assert.deepEqual(await specs.createBeforeCluster(specOf('wide', WIDE)), {
+    id: '10.7.0.0/24',
+    isRefused: false,
+  });
   assert.deepEqual([expected.beforeCluster.size, host.networks.list()], [0, []]);
 });
 
@@ -151,10 +154,10 @@ for (const [reason, docker] of [
 ] as const)
   test(`other runtimes get a cluster-wide network on a single host if Docker ${reason}`, async () => {
     await using host = await ownHost();
-    const id = await runtimeNetworks(host, { ...docker, removed: [] }).createBeforeCluster(
+    const { id, isRefused } = await runtimeNetworks(host, { ...docker, removed: [] }).createBeforeCluster(
       specOf('wide', WIDE),
     );
-    assert.equal(host.networks.get(id).isSpanned, true);
+    assert.deepEqual([host.networks.get(id).isSpanned, isRefused], [true, docker.isThere]);
     const again = runtimeNetworks(host, { isThere: true, removed: [] });
     await assert.rejects(again.createBeforeCluster(specOf('wide', WIDE)), { code: 'NETWORK_EXISTS' });
   });

@@ -68,14 +68,15 @@ export class RuntimeNetworks implements NetworkSpecs {
    * Creates a network with `weir.span=cluster` and given subnets on a single host. It will span the cluster that the
    * host later joins. If Docker is not running or refuses the network, it is still created for other runtimes.
    */
-  async createBeforeCluster(spec: DockerNetworkSpec): Promise<string> {
+  async createBeforeCluster(spec: DockerNetworkSpec): Promise<{ id: string; isRefused: boolean }> {
     const { docker, own, expected, isDockerRunning } = this.#options;
     const subnets = spec.IPAM.Config.flatMap(({ Subnet }) => Subnet ?? []);
     for (const subnet of subnets) expected?.beforeCluster.add(subnet);
     const isPossible = isDockerRunning() && own.named(spec.Name) === undefined;
     const id = isPossible ? await docker.create(spec).catch(() => undefined) : undefined;
     for (const subnet of subnets) expected?.beforeCluster.delete(subnet);
-    return id ?? (await own.createBeforeCluster(spec)).id;
+    if (id !== undefined) return { id, isRefused: false };
+    return { id: (await own.createBeforeCluster(spec)).id, isRefused: isPossible && isDockerRunning() };
   }
 
   async overlapping(subnets: readonly string[]): Promise<string[]> {

@@ -56,16 +56,15 @@ export const podNetworkSubsystem = defineSubsystem({
         : undefined;
     };
     /**
-     * The network that Docker still lacked after an attempt, and so has refused. It is not tried again, because each
-     * attempt removes the network for a moment, which interrupts the starts of pods.
+     * The network that Docker has refused. It is not tried again, because each attempt removes the network for a
+     * moment, which interrupts the starts of pods.
      */
     let refusedId: string | undefined;
     const run = async (): Promise<void> => {
       const id = missingNetworkId();
       if (id === undefined || id === refusedId) return;
-      // `offerToDocker` does nothing, and resolves to false, while pods are attached.
-      const isRecreated = await networkCommands.offerToDocker(id);
-      if (isRecreated) refusedId = missingNetworkId();
+      // `offerToDocker` does nothing while pods are attached.
+      refusedId = await networkCommands.offerToDocker(id);
     };
     // The state is `ok`, because pods work without Docker's copy of the network. In both remedies, "it" is Docker.
     const status = (): { state: 'ok'; message: string } | undefined => {
