@@ -182,7 +182,7 @@ edge.lab.test('a trace names the host firewall, the published port and the block
   );
   assert.match(
     await trace('container-name:client', 'host', '8200/tcp'),
-    /only the container's policy[^]*ALLOWED/,
+    /only the policy of containers[^]*ALLOWED/,
   );
   await host.weir('block', 'add', '198.51.100.200');
   assert.match(await trace('198.51.100.200', 'host', '7/tcp'), /block list manual[^]*DENIED/);

@@ -133,7 +133,7 @@ async function tracePublished(
   if (query.isInside || !sources.hostFirewall.policy.isEnforced)
     return withStep(listed, {
       verdict: 'none',
-      reason: `${title}, on which only the container's policy decides`,
+      reason: `${title}, on which only the policy of containers decides`,
     });
   const step = traceFirewall(readFirewallState(sources), {
     source,
