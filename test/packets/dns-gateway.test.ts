@@ -2,6 +2,7 @@
 import { EndpointFlag } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { Packet } from '../support/packet.ts';
+import { balance, serviceAddress } from './balanced.ts';
 import { leaving, packetFrom, runCases } from './case.ts';
 import type { Case } from './case.ts';
 import { nameBytes, options, query, response } from './dns-message.ts';
@@ -15,7 +16,8 @@ const NO_SUCH_NAME = 0x8183;
 const NAME = `${'x'.repeat(63)}.${'y'.repeat(63)}.example`;
 const EDNS = { counts: [1, 0, 0, 1], rest: options() } satisfies Parameters<typeof query>[1];
 
-for (const { family, web, db, host, world } of CASTS) {
+for (const cast of CASTS) {
+  const { family, web, db, host, world } = cast;
   const asking = (server: string, flags?: number): Packet =>
     packetFrom(web, server)
       .udp({ sourcePort: 40000, destinationPort: 53 })
@@ -48,6 +50,17 @@ for (const { family, web, db, host, world } of CASTS) {
       verdict: 'DROP_POLICY',
       hasReply: true,
       becomes: answerOf(world.ip),
+    },
+    {
+      name: 'a refused query to a service whose backend has another port gets NXDOMAIN from the service',
+      given: (rig) => {
+        balance(rig, cast, [{ address: db.ip, port: 5353 }], { port: 53, protocol: 17 });
+        denying(NO_RESOLVER | EndpointFlag.ENDPOINT_REJECTS)(rig);
+      },
+      packet: asking(serviceAddress(cast)),
+      verdict: 'DROP_POLICY',
+      hasReply: true,
+      becomes: answerOf(serviceAddress(cast)),
     },
     {
       name: 'a denied query of a container with a resolver gets no response',
