@@ -1566,6 +1566,17 @@ paths:
             application/x-ndjson:
               schema: { $ref: '#/components/schemas/FlowRecord' }
         default: { $ref: '#/components/responses/Error' }
+  /v1/flows/flush:
+    post:
+      operationId: flushFlows
+      summary: Wait until this host has recorded the requests that its proxies have logged so far
+      responses:
+        '200':
+          description: The result
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/FlowFlush' }
+        default: { $ref: '#/components/responses/Error' }
   /v1/flows/hosts:
     get:
       operationId: flowHosts
@@ -4634,6 +4645,11 @@ components:
         - { $ref: '#/components/schemas/Flow' }
         - { $ref: '#/components/schemas/Lost' }
         - { $ref: '#/components/schemas/HostEvent' }
+    FlowFlush:
+      type: object
+      required: [isComplete]
+      properties:
+        isComplete: { type: boolean, description: False if the log of a proxy could not be read in time }
     FlowHost:
       type: object
       description: The numbers are 0 if the host is unavailable

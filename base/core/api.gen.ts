@@ -2024,6 +2024,10 @@ export interface HostEvent {
   state: 'connected' | 'unavailable';
   reason?: string;
 }
+export interface FlowFlush {
+  /** False if the log of a proxy could not be read in time */
+  isComplete: boolean;
+}
 /** The numbers are 0 if the host is unavailable */
 export interface FlowHost {
   node: string;
@@ -2843,6 +2847,12 @@ export interface Operations {
     body: FlowQuery;
     result: void;
     record: FlowRecord;
+  };
+  flushFlows: {
+    id: undefined;
+    query: Record<string, never>;
+    body: undefined;
+    result: FlowFlush;
   };
   flowHosts: {
     id: undefined;

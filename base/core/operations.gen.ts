@@ -133,6 +133,7 @@ export const OPERATIONS = {
   addAllows: ['post', '/v1/allows/{id}'],
   removeAllows: ['delete', '/v1/allows/{id}'],
   flows: ['post', '/v1/flows'],
+  flushFlows: ['post', '/v1/flows/flush'],
   flowHosts: ['get', '/v1/flows/hosts'],
   listOpenConnections: ['get', '/v1/connections'],
   getHistory: ['get', '/v1/history'],

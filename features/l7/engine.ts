@@ -220,6 +220,8 @@ export interface Engine {
    * of its second listener (`TERMINATING`).
    */
   listenerOf?(slot: number): number;
+  /** Resolves when `onRequest` has got every request that the proxy has logged so far. May reject once `signal` aborts. */
+  catchUp(signal: AbortSignal): Promise<void>;
   /** Ends the proxy after the requests that are in progress, and resolves when it is gone. Idempotent. */
   stop(): Promise<void>;
   /** Releases the agent's resources, and leaves the proxy running. */

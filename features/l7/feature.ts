@@ -8,6 +8,7 @@
  *
  * `l7Feature` also has the subsystem for a company's upstream proxy.
  */
+import { once } from 'node:events';
 import { join } from 'node:path';
 import type { api } from '../../base/core/index.ts';
 import { auditLogSubsystem, defineSubsystem, type Feature, type InputsOf } from '../../base/feature/index.ts';
@@ -34,6 +35,8 @@ import { CONNECTOR_FOLDER, PROXY_FOLDER, proxySettings, proxyThreadCount } from 
 import { followListedNames } from './interception/expected-names.ts';
 import { upstreamProxySubsystem } from './upstream/subsystem.ts';
 import { removeConnector } from './upstream/upstream-proxy.ts';
+
+const FLUSH_MS = 10_000;
 
 const proxyCheckSubsystem = defineSubsystem({
   name: 'engine of the proxy',
@@ -81,6 +84,16 @@ function expectsInterception({ datapath: { enforcement, endpoints } }: Inputs): 
   return endpoints.list().some(({ owner }) => owner && enforcement.hasNames(owner.identity));
 }
 
+/** Resolves to whether the proxies' logs have been read up to now, before `FLUSH_MS` have passed. */
+async function hasCaughtUp(requests: Requests): Promise<boolean> {
+  const signal = AbortSignal.timeout(FLUSH_MS);
+  const isDone = requests.catchUp(signal).then(
+    () => true,
+    () => false,
+  );
+  return Promise.race([isDone, once(signal, 'abort').then(() => false)]);
+}
+
 export const requestsSubsystem = defineSubsystem({
   name: 'requests',
   needs: NEEDS,
@@ -121,6 +134,7 @@ export const requestsSubsystem = defineSubsystem({
     return {
       requests,
       status: { requests: status },
+      sharedRoutes: { flushFlows: async () => ({ isComplete: await hasCaughtUp(requests) }) },
       comparisons: requests.comparisons(),
       restore: () => requests.start(),
       close: () => requests.close(),

@@ -80,6 +80,10 @@ export class Proxy {
     return this.#failure === undefined;
   }
 
+  async catchUp(signal: AbortSignal): Promise<void> {
+    await this.#engine?.catchUp(signal);
+  }
+
   /** Lets the proxy finish its requests and end, without waiting for that. */
   stop(onFailure: (error: unknown) => void): void {
     const engine = this.#engine;

@@ -117,6 +117,8 @@ export class MemoryEngine implements Engine {
     return slot;
   }
 
+  async catchUp(): Promise<void> {}
+
   async stop(): Promise<void> {
     const { child } = this;
     [this.state, this.child] = ['stopped', undefined];

@@ -304,6 +304,11 @@ export class Requests {
     };
   }
 
+  /** Resolves when `onRequest` has got every request that the proxies have logged so far. */
+  async catchUp(signal: AbortSignal): Promise<void> {
+    await Promise.all(ENGINE_NAMES.map((name) => this.#proxies[name].catchUp(signal)));
+  }
+
   /** Leaves the proxies running. */
   async close(): Promise<void> {
     const task = this.#task;

@@ -50,6 +50,17 @@ async function produce(peer: Peer, topic: string, size = 10): Promise<string> {
   return /"error":(\d+)/.exec(JSON.stringify(responseTo(request, response)))![1]!;
 }
 
+test('after `catchUp`, a request that was just denied has been reported', async () => {
+  await using rig = await KafkaRig.start();
+  await Promise.all([startBroker(rig), rig.engine.apply([PRODUCER])]);
+  const peer = new Peer(rig.connect());
+  for (let count = 1; count <= 5; count++) {
+    assert.notEqual(await produce(peer, 'topic2'), 'passed');
+    await rig.engine.catchUp(new AbortController().signal);
+    assert.equal(rig.records.length, count);
+  }
+});
+
 test('with kcat, one service produces to a topic, another consumes it in a group, and all else is rejected', async () => {
   await using rig = await KafkaRig.start();
   await Promise.all([rig.startMock(), rig.engine.apply([PRODUCER, CONSUMER])]);

@@ -220,3 +220,15 @@ test('allows long values for which a pattern repeats a group', async () => {
     assert.deepEqual(statuses, [200, 403, 403]);
   }
 });
+
+test('after `catchUp`, the last request of a burst has been reported', async () => {
+  await rig.engine.apply([httpSlot(SLOT, { method: 'GET' })]);
+  for (const count of [0, 1, 300, 600]) {
+    const talk = rig.connect(SLOT);
+    for (let sent = 0; sent < count; sent++) assert.equal(await talk.status('GET /burst'), 200);
+    assert.equal(await talk.status(`PUT /after/${count}`), 403);
+    await rig.engine.catchUp(new AbortController().signal);
+    assert.ok(rig.records.map(pathOf).includes(`/after/${count}`), `after ${count} requests`);
+    await rig.engine.catchUp(new AbortController().signal);
+  }
+});

@@ -78,6 +78,16 @@ lab.test(
   },
 );
 
+lab.test('a denial after a burst of requests fails the job', async (host) => {
+  for (const count of [300, 300, 300, 1000, 1000, 1000]) {
+    const script = `curl -s -Z --parallel-max 20 "https://api.example/[1-${count}]" >/dev/null
+      status -X PUT https://api.example/last`;
+    const { code, stderr } = await job(host, ['--allow', 'api.example:443 GET'], script);
+    assert.equal(code, 77, stderr);
+    assert.match(stderr, new RegExp(` ${count} requests\\n[^]*PUT api\\.example:443/last`));
+  }
+});
+
 for (const [what, isDenied] of [
   ['does not fail a job', false],
   ['hides no denial', true],

@@ -9,7 +9,7 @@
 import { closeSync, constants, existsSync, fstatSync, openSync, readFileSync, readSync } from 'node:fs';
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setImmediate as yieldTurn } from 'node:timers/promises';
+import { setImmediate as yieldTurn, setTimeout as sleep } from 'node:timers/promises';
 import { workFolder } from '../process.ts';
 import { ask, statistics } from './admin.ts';
 import { LOG_FILE, SOCKET } from './config.ts';
@@ -17,6 +17,9 @@ import { LOG_FILE, SOCKET } from './config.ts';
 export const MAX_FILE_SIZE = 16 << 20;
 const ROTATE_SIZE = 2 << 20;
 const READ_SIZE = 262_144;
+const CHECK_MS = 20;
+/** A busy Envoy never has an empty buffer. After this many checks, it has written its buffer many times. */
+const MAX_CHECKS = 25;
 
 interface Position {
   /** The inode of the file that `offset` refers to. */
@@ -86,6 +89,15 @@ export class AccessLog {
     if (Number(counters.get('filesystem.write_failed')) > 0)
       this.#logged = Number(counters.get('filesystem.write_buffered'));
     return lost;
+  }
+
+  /** Resolves when the file has the lines that Envoy has logged so far. */
+  async written(): Promise<void> {
+    const gauge = 'filesystem.write_total_buffered';
+    for (let check = 0; check < MAX_CHECKS; check++) {
+      if (Number((await statistics(this.#paths.socket, gauge)).get(gauge) ?? 0) === 0) return;
+      await sleep(CHECK_MS);
+    }
   }
 
   /** Writes the position to its file. After a crash, the lines since the last call are reported again. */

@@ -13,7 +13,7 @@ import { once } from 'node:events';
 import { closeSync, existsSync, readFileSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HostError, Listeners, monotonicClock, type Task } from '../../../base/core/index.ts';
+import { HostError, KeyedLock, Listeners, monotonicClock, type Task } from '../../../base/core/index.ts';
 import { inNetworkNamespace, openServer, startConnecting } from '../../../base/kernel/index.ts';
 import type { Direction } from '../../../policy/index.ts';
 import {
@@ -76,6 +76,8 @@ class Envoy implements Engine {
   readonly #options: EngineOptions;
   readonly #program: string | undefined;
   readonly #accessLog: AccessLog;
+  readonly #readLock = new KeyedLock();
+  readonly #records: RecordReader;
   #process: ProxyProcess | undefined;
   #reader: Task | undefined;
   /** The warning that the limit of connections is reached. */
@@ -90,6 +92,7 @@ class Envoy implements Engine {
     this.#options = options;
     this.#program = program;
     this.#accessLog = new AccessLog(options.folder);
+    this.#records = new RecordReader(this.#directionOf, options.recordsValues);
   }
 
   get process(): ProxyProcess | undefined {
@@ -116,6 +119,13 @@ class Envoy implements Engine {
       return [kind, buildResource(kind, lists)] as const;
     });
     await load(process, new Map(resources));
+  }
+
+  async catchUp(): Promise<void> {
+    if (this.#process?.isReady !== true) return;
+    const pid = this.#process.pid!;
+    await this.#accessLog.written();
+    await this.#readLog(pid);
   }
 
   async stop(): Promise<void> {
@@ -175,7 +185,6 @@ class Envoy implements Engine {
 
   /** Starts the task that reads the access log, and that checks for lost lines and the connection limit. */
   #startLogReader(process: ProxyProcess): Task {
-    const records = new RecordReader(this.#directionOf, this.#options.recordsValues);
     let checkedAt = monotonicClock.now();
     return this.#options.supervisor.start({
       name: 'read the requests of the HTTP proxy',
@@ -183,10 +192,7 @@ class Envoy implements Engine {
       maxRetryMs: 1_000,
       run: async () => {
         if (process.pid === undefined) return;
-        await this.#accessLog.read(process.pid, (line) => {
-          const record = records.read(line);
-          if (record !== undefined) this.onRequest.emit(record);
-        });
+        await this.#readLog(process.pid);
         if (monotonicClock.now() - checkedAt < CHECK_MS) return;
         // A failure is ignored here, because `ProxyProcess` reports the problems of the process.
         await this.#checkLimits(process.path(SOCKET)).catch(() => undefined);
@@ -194,6 +200,15 @@ class Envoy implements Engine {
         this.#accessLog.save();
       },
     });
+  }
+
+  #readLog(pid: number): Promise<void> {
+    return this.#readLock.run('', () =>
+      this.#accessLog.read(pid, (line) => {
+        const record = this.#records.read(line);
+        if (record !== undefined) this.onRequest.emit(record);
+      }),
+    );
   }
 
   async #checkLimits(socket: string): Promise<void> {

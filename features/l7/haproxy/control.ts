@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { addAbortSignal } from 'node:stream';
-import { text } from 'node:stream/consumers';
+import { buffer as readAll, text } from 'node:stream/consumers';
 import { HostError } from '../../../base/core/index.ts';
 
 const ANSWER_MS = 30_000;
@@ -199,6 +199,13 @@ function splitLines(bytes: Buffer): string[] {
     lines.push(bytes.toString('latin1', start, end));
   lines.push(bytes.toString('latin1', start));
   return lines;
+}
+
+/** Returns the newest line of a ring as `followRing` reports it, or an empty text if the ring has none. */
+export async function newestLine(socket: string, ring: string, signal: AbortSignal): Promise<string> {
+  const connection = addAbortSignal(signal, connect(socket));
+  connection.write(`show events ${ring}\n`);
+  return splitLines(await readAll(connection)).findLast((line) => line !== '') ?? '';
 }
 
 /**

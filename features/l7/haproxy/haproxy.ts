@@ -36,6 +36,7 @@ import { ask, busyKeys, type Control, followRing, KeptControl, processId } from 
 import { findHaproxy } from './find.ts';
 import { HANDSHAKE, parseHandshake } from './handshake-record.ts';
 import { LoadedMaps, type MapChanges } from './loaded-maps.ts';
+import { LogProgress } from './log-progress.ts';
 import { bodyLines, joinMaps, slotLines, type SlotLines } from './maps.ts';
 import { McpStreams } from './mcp-streams.ts';
 import { loggedAt, RING } from './records.ts';
@@ -91,6 +92,7 @@ class Haproxy implements Engine {
   /** The warning about a connection limit, while one is reached. */
   #limitWarning: string | undefined;
   readonly #logPosition: ReadPosition;
+  readonly #logProgress = new LogProgress();
   readonly #changedNames: ChangedNames;
   readonly #secretHeaders = new SecretHeaders();
   #slots: readonly Slot[] = [];
@@ -200,6 +202,11 @@ class Haproxy implements Engine {
   listenerOf(number: number): number {
     const slot = this.#findSlot(number);
     return slot !== undefined && canTerminate(slot) ? number + TERMINATING.offset : number;
+  }
+
+  async catchUp(signal: AbortSignal): Promise<void> {
+    if (this.#process?.isReady === true) await this.#logProgress.catchUp(this.#process.path(SOCKET), signal);
+    await this.#replacedLogs.catchUp();
   }
 
   async stop(): Promise<void> {
@@ -322,6 +329,7 @@ class Haproxy implements Engine {
         await followRing(socket, RING, signal, (lines) => {
           works();
           for (const line of lines) this.#report(line, since);
+          this.#logProgress.add(lines, true);
           this.#logPosition.time = Math.max(this.#logPosition.time, loggedAt(lines.at(-1) ?? '') + 1);
         });
       },
@@ -332,6 +340,7 @@ class Haproxy implements Engine {
     const since = this.#logPosition.time;
     return this.#replacedLogs.follow(socket, pid, (lines) => {
       for (const line of lines) this.#report(line, since);
+      this.#logProgress.add(lines, false);
     });
   }
 

@@ -43,12 +43,17 @@ export class ReplacedLogs {
         signal.addEventListener('abort', () => ended.abort());
         // Wait while the process has clients, or has not got its stop signal yet.
         while (/^CurrConns: [1-9]|^Stopping: 0/m.test(await info().catch(() => ''))) await sleep(CHECK_MS);
-        await sleep(BUSY_MS + CHECK_MS); // Wait for the last lines of the log.
+        await this.catchUp();
         ended.abort();
         this.#tasks.delete(task);
       },
     });
     this.#tasks.set(task, ended);
+  }
+
+  /** Waits for the last lines of the logs. A replaced process accepts no connection, so it cannot be asked for them. */
+  async catchUp(): Promise<void> {
+    if (this.#tasks.size > 0) await sleep(BUSY_MS + CHECK_MS);
   }
 
   async close(): Promise<void> {

@@ -67,6 +67,11 @@ class KafkaEngine implements Engine {
     await process.start();
   }
 
+  /** The proxy sends the records that it still has before it confirms a reload. */
+  async catchUp(): Promise<void> {
+    if (this.#process?.isReady === true) await this.#reload(this.#process.pid!);
+  }
+
   async stop(): Promise<void> {
     await this.#ensureProcess().stop();
     this.#control?.destroy();

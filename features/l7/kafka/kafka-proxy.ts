@@ -25,6 +25,7 @@ function load(): void {
 }
 
 function reload(): FromProxy {
+  reporter.flush();
   try {
     load();
     return { reloaded: true };

@@ -39,6 +39,12 @@ function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
+/** Has the agent record the requests that its proxies have logged so far. Resolves to why some may still be missing. */
+export async function flushFlows(client: Client): Promise<string | undefined> {
+  const { isComplete } = await client.call('flushFlows');
+  return isComplete ? undefined : "the agent could not read the proxy's log in time";
+}
+
 export class FlowFollower {
   readonly #client: Client;
   readonly #name: string | undefined;
@@ -50,6 +56,8 @@ export class FlowFollower {
   #lastAt = 0;
   /** Whether the stream has ended once, so that the agent may not be running. */
   #mayBeRestarting = false;
+  /** All waits for the next agent share one timeout. */
+  #restartTimeout: AbortSignal | undefined;
 
   /** Starts at once, and misses nothing from this moment on. Without a name, it follows all containers. */
   constructor(client: Client, name: string | undefined, listener: FlowListener) {
@@ -71,8 +79,16 @@ export class FlowFollower {
     if (signal.aborted) this.#listener.onGap('the agent did not deliver the last flows in time');
   }
 
+  /** Calls `flushFlows`, and reports a failure as a gap. If the agent restarts meanwhile, it asks the next one. */
+  async flush(): Promise<void> {
+    const again = (): Promise<string | undefined> =>
+      this.#waitForAgent().then(() => flushFlows(this.#client));
+    const gap = await flushFlows(this.#client).catch(again).catch(errorMessage);
+    if (gap !== undefined) this.#listener.onGap(gap);
+  }
+
   async #waitForAgent(): Promise<void> {
-    const signal = AbortSignal.timeout(RESTART_MS);
+    const signal = (this.#restartTimeout ??= AbortSignal.timeout(RESTART_MS));
     while (
       !signal.aborted &&
       !(await this.#newest(signal).then(

@@ -9,6 +9,7 @@ import type { api } from '../../../base/core/index.ts';
 import { inert } from './denial-text.ts';
 import { askDocker } from './docker.ts';
 import { formatMarkdown, formatReport } from './report-text.ts';
+import { flushFlows } from './follow-flows.ts';
 import { finalReport, type Report, withLocalhostAdvice } from './report.ts';
 import { Tally } from './tally.ts';
 
@@ -76,7 +77,7 @@ async function countFlows(
   };
   // The filter has Hubble's form, `PROJECT/START-OF-NAME`. An empty part matches all.
   const body: api.FlowQuery = { allow: [{ sourcePod: [`${project}/${name}`] }], scope: 'local' };
-  let gap: string | undefined;
+  let gap = await flushFlows(client);
   for await (const records of client.batches('flows', { body }, signal))
     for (const record of records) {
       if (record.type === 'lost' || record.type === 'host')

@@ -34,6 +34,7 @@ async function reportOf(
     'GET /v1/presets': (response: ServerResponse) =>
       void setTimeout(() => response.end(JSON.stringify(PRESETS)), presetsMs),
     'GET /v1/sandbox/unanswered?source=10.0.0.2': unanswered,
+    'POST /v1/flows/flush': { isComplete: true },
     'POST /v1/flows': (response: ServerResponse) => {
       if (stream === undefined) return void (stream = response);
       const isFirst = agent.requests.length === 2;
@@ -44,6 +45,41 @@ async function reportOf(
   await eventually(() => assert.ok(stream));
   return await watch.finish();
 }
+
+/** The denial of a request arrives only during the flush, which the agent then answers with `answer`. */
+async function reportAfterFlush(...answers: ((response: ServerResponse) => void)[]): Promise<Report> {
+  const records = [connected(1)];
+  let stream: ServerResponse | undefined;
+  await using agent = await fakeAgent({
+    'POST /v1/flows/flush': (response: ServerResponse) => {
+      if (records.length === 1) stream?.write(lines(records.slice(records.push(request(1, {})) - 1)));
+      answers.shift()?.(response);
+    },
+    'POST /v1/flows': (response: ServerResponse) => {
+      if (stream === undefined) (stream = response).write(lines(records));
+      else response.end(lines(records.slice(-1)));
+    },
+  });
+  const watch = watchSandbox(new Client(agent.socket), 'box');
+  await eventually(() => assert.ok(stream));
+  return await watch.finish();
+}
+
+const flushed = (isComplete: boolean) => (response: ServerResponse) =>
+  void response.end(JSON.stringify({ isComplete }));
+const hangUp = (response: ServerResponse): void => void response.destroy();
+
+test("a report waits until the agent has read the proxy's log, also across a restart", async () => {
+  for (const answers of [[flushed(true)], [hangUp, flushed(true)]]) {
+    const { isComplete, denied } = await reportAfterFlush(...answers);
+    assert.deepEqual([isComplete, denied.map(({ kind }) => kind)], [true, ['request']]);
+  }
+});
+
+test("a report is incomplete if the proxy's log could not be read", async () => {
+  assert.match((await reportAfterFlush(flushed(false))).reason ?? '', /could not read the proxy's log/);
+  assert.equal((await reportAfterFlush(hangUp, hangUp)).isComplete, false);
+});
 
 test('a report counts the requests, connections and secrets of each site, and of no other container', async () => {
   const other = connected(3);

@@ -7,7 +7,6 @@
  * denial. A "gap" is a reason why flows may be missing. report-text.ts formats the result.
  */
 import { existsSync, readFileSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 // past the index: loading it would delay each command
@@ -32,11 +31,6 @@ export interface Report extends Totals {
   reason?: string;
 }
 
-/**
- * The wait for the last flows. The agent reads the proxy's log every 50 ms, and the datapath's events before a
- * container's network ends.
- */
-const PROXY_LOG_MS = 75;
 /** The timeout for the agent's answers that only add details to the report. */
 const ASK_MS = 2_000;
 /** The timeout for the presets is longer, because the agent may have to read and expand them all first. */
@@ -62,10 +56,10 @@ export function watchSandbox(
     awaitsRestart: true,
   });
   const finish = async (): Promise<Report> => {
-    const endedAt = performance.now();
+    // The agent reads the datapath's events before a container's network ends, but the proxies' logs only in batches.
     await follower.catchUp();
     if (tally.hasConnected) {
-      await sleep(Math.max(0, endedAt + PROXY_LOG_MS - performance.now()));
+      await follower.flush();
       await follower.catchUp();
     }
     follower.stop();
