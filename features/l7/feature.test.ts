@@ -245,3 +245,19 @@ test('only HAProxy checks requests to localhost, and the end of a session closes
     [ending],
   );
 });
+
+test("a flush is complete only if the proxy's log was read in time", async (context) => {
+  const { rig, subsystem, start } = await openRequests(context);
+  await start();
+  const timeout = new AbortController();
+  context.mock.method(AbortSignal, 'timeout', () => timeout.signal);
+  const flush = async (catchUp: () => Promise<void>): Promise<unknown> => {
+    rig.http.catchUp = catchUp;
+    return subsystem.sharedRoutes!.flushFlows!({} as never);
+  };
+  assert.deepEqual(await flush(async () => {}), { isComplete: true });
+  assert.deepEqual(await flush(() => Promise.reject(new Error('no socket'))), { isComplete: false });
+  const hanging = flush(() => new Promise(() => {}));
+  timeout.abort();
+  assert.deepEqual(await hanging, { isComplete: false });
+});

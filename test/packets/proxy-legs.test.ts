@@ -49,19 +49,14 @@ const slots =
     for (const sets of all) rig.maps.slot.set(keyOf(sets), slotOf(keyOf(sets)));
   };
 
+const NEAR_1_FAR_2 = { near: 1, far: 2, group: 0 };
+
 /** Gives an identity rules on requests for port 80. */
 const rules =
   (subject: number, direction: number, sets: number | RequestEntry, { peer = PEER_ANY, port = 80 } = {}) =>
   (rig: Rig): void => {
-    const key = {
-      prefixLength: 128,
-      generation: rig.generation,
-      subject,
-      peer,
-      direction,
-      protocol: TCP,
-      port,
-    };
+    const { generation } = rig;
+    const key = { prefixLength: 128, generation, subject, peer, direction, protocol: TCP, port };
     rig.maps.request.set(key, typeof sets === 'number' ? { far: sets, near: sets, group: 0 } : sets);
   };
 
@@ -123,17 +118,12 @@ for (const cast of CASTS) {
   const datagram = syn.udp({ destinationPort: 80 });
 
   const choices = [
-    gets(
-      'a client of the same network gets the near set',
-      syn,
-      { ingress: 1 },
-      ofDb({ near: 1, far: 2, group: 0 }),
-    ),
+    gets('a client of the same network gets the near set', syn, { ingress: 1 }, ofDb(NEAR_1_FAR_2)),
     caseOf(
       'a client of another network gets the far set',
       [leaving(stranger), ofStranger],
       proxied(ofStranger, { ingress: 2 }),
-      after(ofDb({ near: 1, far: 2, group: 0 })),
+      after(ofDb(NEAR_1_FAR_2)),
     ),
     gets(
       'the set for a client’s network precedes that for all',
@@ -157,7 +147,7 @@ for (const cast of CASTS) {
       ofWeb(1),
       ofWeb(2, PEER_WORLD),
     ),
-    byOther('another host gets the near set', 1, 0, ofDb({ near: 1, far: 2, group: 0 })),
+    byOther('another host gets the near set', 1, 0, ofDb(NEAR_1_FAR_2)),
     byOther('the set for other hosts precedes that for all', 2, 0, ofDb(1), ofDb(2, IDENTITY.node)),
     byOther(
       'the set for other hosts applies to one in a CIDR',

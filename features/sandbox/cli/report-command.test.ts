@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import type { ServerResponse } from 'node:http';
+import { test } from 'node:test';
+import { withCommands } from '../../../base/command/fake-agent.test-support.ts';
+import { request } from './flows.test-support.ts';
+import { addReport } from './report-command.ts';
+import type { Report } from './report.ts';
+
+// Without Docker, a container counts as removed, and its report is made from its flows alone.
+process.env['DOCKER_HOST'] = 'unix:///nonexistent/docker.sock';
+const { fakeAgent } = withCommands(addReport);
+
+for (const isComplete of [true, false])
+  test(`weir report first has the proxy's log read, and says whether that has worked: ${isComplete}`, async () => {
+    let flows = '';
+    await using agent = await fakeAgent({
+      'GET /v1/sandbox/starts': [],
+      'GET /v1/flows/hosts': [],
+      'POST /v1/flows/flush': (response: ServerResponse) => {
+        flows = `${JSON.stringify(request(1, {}))}\n`;
+        response.end(JSON.stringify({ isComplete }));
+      },
+      'POST /v1/flows': (response: ServerResponse) => void response.end(flows),
+    });
+    const { out, err } = await agent.weir('report box -o json');
+    assert.equal(err, '');
+    const report = JSON.parse(out) as Report;
+    assert.deepEqual([report.denied.length, report.isComplete], [1, isComplete]);
+  });
