@@ -107,7 +107,7 @@ function decideByRules(
   }
   if (request?.kind === 'kafka' || (request?.kind === 'http' && sendsPlainHttp(client)))
     return withoutTls(filter, request);
-  return decideTls(filter, request, { names, serverName, secretOf });
+  return decideTls(filter, request, { names, isNamed: destinationName !== undefined, serverName, secretOf });
 }
 
 /** Returns the DNS names by which the client may know the peer of a connection. */
@@ -152,8 +152,8 @@ function withHost(request: Request, host = ''): Request {
 }
 
 function answer(filter: RequestFilter, request: Request, secretOf: SecretLookup): RequestAnswer {
-  if (filter.kind !== 'http' || request.kind !== 'http')
-    return { request, ...decideRequest(filter, request) };
+  if (filter.kind !== 'http') return { request, ...decideRequest(filter, request) };
+  if (request.kind !== 'http') return answerOtherProtocol(filter, request);
   const { layers, originatingTLS } = filter;
   const found =
     answerDenied(filter, request) ??
@@ -162,6 +162,14 @@ function answer(filter: RequestFilter, request: Request, secretOf: SecretLookup)
   const cause = secretProblem('originatingTLS', originatingTLS, secretOf);
   if (cause !== undefined) return { request, rule: found.rule, isAllowed: false, isFinal: true, cause };
   return found.effects ? { ...found, effects: [...found.effects, 'sends it to the server in TLS'] } : found;
+}
+
+/** The proxy refuses other protocols where it reads HTTP, also if it does so only for a denial. */
+function answerOtherProtocol(filter: HttpFilter, request: Request): RequestAnswer {
+  const [verdict, denial] = [decideRequest(filter, request), filter.denied?.[0]];
+  if (!verdict.isAllowed || denial === undefined) return { request, ...verdict };
+  const cause = `with "${denial.match.text}" of weir.egress-deny, this port accepts only HTTP`;
+  return { request, rule: denial.rule, isAllowed: false, cause };
 }
 
 function answerDenied({ denied }: HttpFilter, request: HttpRequest): RequestAnswer | undefined {
@@ -257,6 +265,8 @@ function clauseMatches(
 export interface TlsTraceContext {
   /** The DNS names of the destination. */
   names: readonly string[];
+  /** Whether the query gives the destination as a DNS name, and not only its address. */
+  isNamed: boolean;
   /** The SNI to trace, as in `TraceQuery`. */
   serverName: string | undefined;
   secretOf: SecretLookup;
@@ -305,13 +315,16 @@ export function decideTls(
 }
 
 /**
- * Returns the SNI to trace: the one that the query names, else the request's host if it fits the destination, else the
- * destination's first name.
+ * Returns the SNI to trace: the one that the query names, else the request's host, unless the query gives the destination
+ * another name, else the destination's first name.
  */
-function askedServerName(request: Asked | undefined, { serverName, names }: TlsTraceContext): string {
+function askedServerName(
+  request: Asked | undefined,
+  { serverName, names, isNamed }: TlsTraceContext,
+): string {
   if (request?.kind === 'tls') return request.serverName.toLowerCase();
   const host = request && nameIn(request);
-  const isOfDestination = host !== undefined && (names.length === 0 || names.includes(host));
+  const isOfDestination = host !== undefined && (!isNamed || names.includes(host));
   return serverName?.toLowerCase() ?? (isOfDestination ? host : (names[0] ?? ''));
 }
 

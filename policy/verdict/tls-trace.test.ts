@@ -54,7 +54,16 @@ for (const [name, query, expected] of [
   ['git.io', { request: http('GET /repos/a', { host: 'Git.io.:443' }) }, /^allowed/],
   ['git.io', { request: http('PUT /repos/a') }, /^denied.* only other HTTP requests; the proxy opens TLS/],
   ['git.io', { request: http('PUT /repos/a'), ...AUDIT }, /^audited/],
-  ['git.io', { request: http('GET /repos/a', { host: 'ai.io' }), ...AUDIT }, /^denied.* not the server name/],
+  [
+    'git.io',
+    { request: http('GET /repos/a', { host: 'ai.io' }), destinationName: 'git.io', ...AUDIT },
+    /^denied.* not the server name/,
+  ],
+  [
+    'git.io',
+    { request: http('GET /repos/a', { host: 'ai.io' }) },
+    /^denied.* the server name ai.io is denied/,
+  ],
   ['git.io', { request: http('GET /repos/a'), serverName: '' }, /^denied.* without a server name/],
   ['git.io', { request: { kind: 'tls', serverName: 'git.io' } }, /^allowed.* opens TLS for git.io$/],
   ['git.io', {}, /^redirected.* opens TLS for git.io and checks its HTTP requests$/],
@@ -135,4 +144,16 @@ test('the rule for all public names allows a name only at a public address, as i
     },
   );
   assert.deepEqual(verdicts, ['allowed', 'denied', 'allowed', 'denied']);
+});
+
+test('TLS is denied on a port where the proxy reads HTTP for a denial', () => {
+  const source = ['container:weir.egress=b.io', 'weir:egress-deny=a.io:9443 PUT /.*'];
+  const rules = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) }).of(source);
+  const verdictOn = (request: NonNullable<TraceQuery['request']>): string =>
+    textOf(traceOf(rules, 'b.io', { source, request, dports: [{ port: 9443, protocol: 'TCP' }] }));
+  assert.match(
+    verdictOn({ kind: 'tls', serverName: 'b.io' }),
+    /^denied.*"a.io:9443 PUT .* accepts only HTTP/,
+  );
+  assert.match(verdictOn(http('PUT')), /^allowed/);
 });
