@@ -139,12 +139,17 @@ test('counts the records that a blocked agent has missed, and serves meanwhile',
 
 test('replaces a process with another configuration, which finishes its requests', async () => {
   await allow('/held|/a');
-  const [{ talk, response }, [old]] = [await hold(), rig.pids];
+  const [waiting, [old]] = [[await hold(), await hold(), await hold()], rig.pids];
   await rig.reopen({ maxFiles: 2164 });
   await allow('/b');
   assert.deepEqual([await statuses(rig.connect(SLOT)), rig.pids.length], [[403, 200], 2]);
-  response.end();
-  assert.equal((await talk.response()).status, 200);
+  for (const { talk, response } of waiting) {
+    rig.records.length = 0;
+    response.end();
+    assert.equal((await talk.response()).status, 200);
+    await rig.engine.catchUp(new AbortController().signal);
+    assert.ok(rig.records.map(pathOf).includes('/held'), "the old process's log is read too");
+  }
   await until('the end of the old process', () => !rig.pids.includes(old!));
 });
 

@@ -1,6 +1,7 @@
 /** What `--fail-on-denied` and a report say about jobs that are good, and about servers that are not. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
+import { createServer as createHttpServer } from 'node:http';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { openServer } from '../../base/kernel/index.ts';
@@ -10,7 +11,7 @@ import { httpsLab, OTHER } from './https-lab.ts';
 import { eventually } from './lab-test.ts';
 import { writePreset } from './preset-lab.ts';
 import { exitCode, type Result } from './run.ts';
-import { MACHINE_PROGRAMS, runSandbox, sandboxCommand } from './sandbox-lab.ts';
+import { MACHINE_PROGRAMS, runSandbox, sandboxCommand, untilRelayed } from './sandbox-lab.ts';
 import { inside } from './sockets.ts';
 
 const lab = httpsLab('sandbox-verdicts');
@@ -85,6 +86,18 @@ lab.test('a denial after a burst of requests fails the job', async (host) => {
     const { code, stderr } = await job(host, ['--allow', 'api.example:443 GET'], script);
     assert.equal(code, 77, stderr);
     assert.match(stderr, new RegExp(` ${count} requests\\n[^]*PUT api\\.example:443/last`));
+  }
+});
+
+lab.test('a denial after a burst of requests to localhost fails the job', async (host, context) => {
+  const server = createHttpServer((_, response) => response.end());
+  server.listen({ fd: inside(host.machine, () => openServer('127.0.0.1', 3000, 'TCP')) });
+  context.after(() => server.close().closeAllConnections());
+  const script = `${untilRelayed(3000)}; curl -s4 -Z "localhost:3000/[1-1500]"; status -4 -X PUT localhost:3000/last`;
+  for (let run = 0; run < 6; run++) {
+    const { code, stderr } = await job(host, ['--allow', 'localhost:3000 GET'], script);
+    assert.equal(code, 77, stderr);
+    assert.match(stderr, /PUT \S+:3000\/last/);
   }
 });
 

@@ -201,11 +201,11 @@ function splitLines(bytes: Buffer): string[] {
   return lines;
 }
 
-/** Returns the newest line of a ring as `followRing` reports it, or an empty text if the ring has none. */
-export async function newestLine(socket: string, ring: string, signal: AbortSignal): Promise<string> {
+/** Returns the lines that are in a ring, decoded as by `followRing`. */
+export async function readRing(socket: string, ring: string, signal: AbortSignal): Promise<string> {
   const connection = addAbortSignal(signal, connect(socket));
   connection.write(`show events ${ring}\n`);
-  return splitLines(await readAll(connection)).findLast((line) => line !== '') ?? '';
+  return (await readAll(connection)).toString('latin1');
 }
 
 /**

@@ -32,7 +32,7 @@ import { FAILURES_MAP, FAILURES_TEXT } from './causes.ts';
 import { Certificates } from './certificates.ts';
 import { FINISH_MS, haproxyConfig, SOCKET } from './config.ts';
 import { SPOE_FILE, SPOE_TEXT } from './check-config.ts';
-import { ask, busyKeys, type Control, followRing, KeptControl, processId } from './control.ts';
+import { ask, busyKeys, type Control, followRing, KeptControl, processId, readRing } from './control.ts';
 import { findHaproxy } from './find.ts';
 import { HANDSHAKE, parseHandshake } from './handshake-record.ts';
 import { LoadedMaps, type MapChanges } from './loaded-maps.ts';
@@ -205,8 +205,9 @@ class Haproxy implements Engine {
   }
 
   async catchUp(signal: AbortSignal): Promise<void> {
-    if (this.#process?.isReady === true) await this.#logProgress.catchUp(this.#process.path(SOCKET), signal);
-    await this.#replacedLogs.catchUp();
+    const socket = this.#process?.isReady === true ? this.#process.path(SOCKET) : undefined;
+    if (socket !== undefined) await this.#logProgress.catchUp(() => readRing(socket, RING, signal), signal);
+    await this.#replacedLogs.catchUp(signal);
   }
 
   async stop(): Promise<void> {

@@ -37,7 +37,7 @@ async function reportOf(
     'POST /v1/flows/flush': { isComplete: true },
     'POST /v1/flows': (response: ServerResponse) => {
       if (stream === undefined) return void (stream = response);
-      const isFirst = agent.requests.length === 2;
+      const isFirst = agent.requests.length === 3;
       response.end(lines(records.slice(-1)), () => isFirst && stream?.write(lines(records)));
     },
   });
@@ -48,7 +48,7 @@ async function reportOf(
 
 /** The denial of a request arrives only during the flush, which the agent then answers with `answer`. */
 async function reportAfterFlush(...answers: ((response: ServerResponse) => void)[]): Promise<Report> {
-  const records = [connected(1)];
+  const records = [resolved()]; // A relay to localhost has no flow for its connection.
   let stream: ServerResponse | undefined;
   await using agent = await fakeAgent({
     'POST /v1/flows/flush': (response: ServerResponse) => {
@@ -67,10 +67,12 @@ async function reportAfterFlush(...answers: ((response: ServerResponse) => void)
 
 const flushed = (isComplete: boolean) => (response: ServerResponse) =>
   void response.end(JSON.stringify({ isComplete }));
+const ofOlderAgent = (response: ServerResponse): void =>
+  void response.writeHead(404).end(JSON.stringify({ code: 'PATH_NOT_FOUND', message: 'no such route' }));
 const hangUp = (response: ServerResponse): void => void response.destroy();
 
-test("a report waits until the agent has read the proxy's log, also across a restart", async () => {
-  for (const answers of [[flushed(true)], [hangUp, flushed(true)]]) {
+test("a report waits until the agent has read the proxy's log, also after a restart and with an older agent", async () => {
+  for (const answers of [[flushed(true)], [hangUp, flushed(true)], [ofOlderAgent]]) {
     const { isComplete, denied } = await reportAfterFlush(...answers);
     assert.deepEqual([isComplete, denied.map(({ kind }) => kind)], [true, ['request']]);
   }

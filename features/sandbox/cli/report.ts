@@ -57,11 +57,8 @@ export function watchSandbox(
   });
   const finish = async (): Promise<Report> => {
     // The agent reads the datapath's events before a container's network ends, but the proxies' logs only in batches.
+    await follower.flush();
     await follower.catchUp();
-    if (tally.hasConnected) {
-      await follower.flush();
-      await follower.catchUp();
-    }
     follower.stop();
     return finalReport(client, containerName, tally, gap);
   };

@@ -106,8 +106,6 @@ export class Tally {
   readonly #countedAt = new Map<string, number>();
   readonly #lookups = new Lookups();
   #omitted = 0;
-  /** Whether a connection was allowed, about which the proxy may report more. */
-  hasConnected = false;
 
   /** Counts a flow. Returns it with only the names that this container has looked up. */
   add(seen: api.Flow): api.Flow {
@@ -153,7 +151,6 @@ export class Tally {
 
   #addConnection(flow: api.Flow): void {
     const sockets = socketPair(flow);
-    this.hasConnected = true;
     if (this.#sources.size < MAX_SOURCES) this.#sources.add(flow.source.ip);
     this.#countWithoutRequest(sockets);
     this.#open.set(sockets, { site: flowSite(flow), isProxied: flow.proxied === true });
