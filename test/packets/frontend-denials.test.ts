@@ -15,7 +15,8 @@ for (const cast of CASTS) {
   const { hairpin, reply } = publicationOf(cast);
   const call = hairpin(client);
   const toService = packetFrom(client, serviceAddress(cast)).tcp({ destinationPort: PORT });
-  const atWeb = delivered(call.ip({ destination: web.ip }).tcp({ destinationPort: 80 }), web);
+  const direct = call.ip({ destination: web.ip }).tcp({ destinationPort: 80 });
+  const atWeb = delivered(direct, web);
   const denial = (kind: keyof typeof FRONTEND_PEERS, port = PORT, subject = client.identity): Entry => ({
     ...{ subject, peer: FRONTEND_PEERS[kind], direction: 'egress', protocol: TCP, port },
     ...{ verdict: 'deny', rule: 3 },
@@ -102,6 +103,13 @@ for (const cast of CASTS) {
       gets('a port that leads to another number has its own set', PORT, [OUTER], OUTER),
       gets('both ports may have the same set', PORT, [OUTER, OUTER], OUTER),
       gets('the inner set stays if the outer port has none', PORT, [0, INNER, BOTH], INNER),
+      {
+        ...gets('a connection without a frontend keeps the inner set', 80, [], INNER),
+        // Such a connection has the frontend port 0, which a range of denied ports can contain.
+        given: (rig) => writeSets(rig, 0, [OUTER, INNER, BOTH]),
+        packet: direct,
+        becomes: direct.ethernet({ source: `02:77:6c:37:00:0${INNER}`, destination: '02:77:6c:37:ff:ff' }),
+      },
       gets('drops a connection whose combined set is missing', PORT, [OUTER, INNER]),
       ...[1, 8].map((group) =>
         gets(
