@@ -258,3 +258,4 @@ export {
 export { LEARN_ITEM } from './declared/implied-rules.ts';
 export { findBridgePath } from './verdict/bridge-path.ts';
 export { REPOSITORY_API } from './advice/forges.ts';
+export { validItem } from './declared/item-spelling.ts';

@@ -46,6 +46,7 @@ test('an allow that ends by itself has a line in the audit log', async () => {
   const { allows } = await allowsSubsystem.open({
     ...{ ...labelRules(), endpoints: new Containers(), supervisor: new Supervisor(silentLog) },
     requests: { onRequest: new Listeners() },
+    extensions: { policyWarnings: [] },
     auditLog: { write: (origin: object, change: AuditChange) => lines.push([origin, change]) },
   } as never);
   const container = { container: 'web', containerId: 'id-web' };

@@ -43,6 +43,7 @@ function plan(spec: api.SandboxSpec, sources: Partial<Sources> = {}): Promise<ap
       ...{ ...labelRules(), config: CONFIG, datapath: { audit: false } },
       secrets: { require: (name) => SECRETS.find((secret) => secret.name === name)! },
       networks: { list: () => [{ id: 'n1', name: 'own' }] },
+      services: { list: () => [] },
       docker: { image: () => Promise.reject(new Error('Docker does not run')), imageFiles: async () => [] },
       authority: { trustFolderWith: () => '/of-image' },
       ...sources,

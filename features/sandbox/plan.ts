@@ -12,6 +12,7 @@ import type { DockerConfig } from '../../driver/settings.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import type { PolicyLabels } from '../../network/endpoint/index.ts';
 import type { HostPresets } from '../../network/index.ts';
+import type { ServiceRegistry } from '../../network/service/index.ts';
 import {
   allowedProxyWarnings,
   DENY_KEY,
@@ -38,6 +39,7 @@ import {
   trustVariables,
   usableSecrets,
 } from '../secrets/index.ts';
+import { checkDeniedServices } from './denied-services.ts';
 import { GIT_SETTINGS, gitVariables } from './git-remotes.ts';
 import { passesTls, trustFolderFor } from './image-trust.ts';
 import { liftedOperationWarnings } from './lifted-operations.ts';
@@ -74,6 +76,7 @@ interface Sources {
   secrets: Pick<Secrets, 'require'>;
   datapath: Pick<Datapath, 'audit'>;
   networks: { list(): readonly { id: string; name?: string | undefined }[] };
+  services: Pick<ServiceRegistry, 'list'>;
   policyLabels: PolicyLabels;
   presets: Pick<HostPresets, 'current' | 'refresh'>;
   docker: Pick<DockerClient, 'image' | 'imageFiles'>;
@@ -133,6 +136,7 @@ function planLabels(
   secrets: readonly Secret[],
 ): Record<string, string> {
   const denials = planDenials(parts, spec, egress, localhost);
+  checkDeniedServices(parts, denials, spec.network ?? NETWORK);
   if (localhost.length > 0) requireLocalhost(parts, localhost, egress);
   return {
     [POLICY_KEYS.ingress]: planIngress(parts, spec.ingress ?? []),

@@ -295,6 +295,7 @@ export function inCluster(
 /** Returns the hint for a DNS name that ends with `.weir`. */
 export function weirNameHint(name: string): string {
   const [, container, cluster] = /^([-\w]+)\.([-\w]+)\.weir$/.exec(name) ?? [];
-  const hint = 'write its containers: a container, a Compose service, or key=value';
+  const hint =
+    'write its containers: a container, a Compose service, or key=value, or the address of a fixed backend';
   return cluster === undefined ? hint : `${hint}; if ${cluster} is a cluster, write ${container}@${cluster}`;
 }

@@ -31,8 +31,8 @@ export function frontendDenial(entries: readonly PolicyEntry[], query: Query): F
 
 /**
  * Each group multiplies a container's filters, of which the proxy can hold only so many.
- * @limit policy | ports with different denied requests in `weir.egress-deny` that weir tells apart at published ports and
- * services | The highest ports share their denials there, so a request that is denied on one of them may be denied on
+ * @limit policy | ports with different denials in `weir.egress-deny`, counting 80, 443 and 8443, that weir tells apart at
+ * published ports and services | The highest ports share their denials there, so a request that is denied on one of them may be denied on
  * another. Use the same denials for several ports.
  */
 const MAX_GROUPS = 8;

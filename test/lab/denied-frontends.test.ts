@@ -72,6 +72,26 @@ test('a denied name of --add-host is denied at a service', async (host) => {
   await remove(host, 'client');
 });
 
+test('a denial of a service that would leave it open is refused, or named in the status', async (host) => {
+  const { code, stderr } = await runSandbox(
+    host,
+    ['--network', 'shop', '--deny', 'git:2222'],
+    ['--rm', IMAGE, 'true'],
+  );
+  assert.notEqual(code, 0);
+  assert.match(stderr, /--deny "git:2222" does not deny the service git.*write site:81/);
+  await startClient(host, service);
+  assert.match(
+    (await host.attemptWeir('status')).stdout,
+    /of client: "[\d.]+" does not deny the service git.*write site:81/,
+  );
+  await remove(host, 'client');
+  await startClient(host, 'git:2222, site:81');
+  assert.ok(await isDropped(host, 'client', service, 2222));
+  assert.doesNotMatch((await host.attemptWeir('status')).stdout, /does not deny/);
+  await remove(host, 'client');
+});
+
 test('a denied request holds at a port that leads to another number, beside the rules for that number', async (host) => {
   await startClient(host, 'old.example:2222 GET /.*, git.example:8080 GET /.*, ads.example');
   await until('another name passes', async () => (await request(host, 'other.test', 2222)) === '200');
