@@ -48,7 +48,7 @@ test('an item is refused with its cause and the right form', () => {
     'weir:cluster=u!s': 'is not the name of a cluster',
     'a=b+weir:cluster=us': 'the cluster must come first',
     'db.us.weir': 'if us is a cluster, write db@us)',
-    'db.weir': 'a Compose service, or key=value)',
+    'db.weir': 'a Compose service, or key=value, or the address of a fixed backend)',
     '[10.0.0.x]': 'has quotes or brackets',
     '8000-8100/tcp': 'as in world:8000-8100/tcp',
     'db:80 GET, 81, 82':
