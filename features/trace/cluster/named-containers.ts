@@ -2,9 +2,9 @@
  * Resolves a DNS name that is the destination of `weir policy trace` as the source's Docker would, if no DNS server is
  * involved: to an address of `--add-host`, or to the containers that have the name, as by a network alias or `--link`.
  */
-import type { api } from '../../../base/core/index.ts';
 import { networkLabel } from '../../../base/identity/index.ts';
 import { listDnsNames } from '../../multi-host/index.ts';
+import { dnsNameOf } from '../host/party.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
 import { EndFinder } from './ends.ts';
 
@@ -31,10 +31,6 @@ export async function withNamedContainers(sources: TraceSources, request: Parsed
     .map((each) => ({ address: each.address }));
   const [destination] = backends;
   return destination === undefined ? request : { ...request, destination, backends, destinationName: name };
-}
-
-function dnsNameOf({ labels = [] }: api.TraceParty): string | undefined {
-  return /^fqdn:([^,]+)$/.exec(labels.join())?.[1]?.toLowerCase();
 }
 
 /** Returns the addresses of the containers of all hosts that have a name. */

@@ -30,6 +30,11 @@ export function labelsOfParty(
     : labels;
 }
 
+/** Returns the DNS name of a party that is given by one. */
+export function dnsNameOf({ labels = [] }: api.TraceParty): string | undefined {
+  return /^fqdn:([^,]+)$/.exec(labels.join())?.[1]?.toLowerCase();
+}
+
 /**
  * Returns each address to which a DNS name has resolved, with its party, up to `MAX_ADDRESSES`. Returns none if the party is
  * not a DNS name.

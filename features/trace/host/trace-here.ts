@@ -32,6 +32,7 @@ import type { ParsedTrace, TraceSources } from '../sources.ts';
 import { withAdvice } from './advice.ts';
 import { refusedLookup } from './lookup.ts';
 import {
+  dnsNameOf,
   isAudited,
   isOnlyOn,
   isOnlyOnBridges,
@@ -124,7 +125,7 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
     dports: request.dports,
     ...(asked !== undefined && { request: asked }),
     ...(serverName !== undefined && { serverName }),
-    destinationName: request.destinationName,
+    destinationName: request.destinationName ?? dnsNameOf(request.destination),
     secretOf: (name) => sources.secrets.get(name),
     proxyLimits: sources.requests.limits(),
     ...(destinationNetwork !== undefined && { destinationNetwork }),

@@ -9,6 +9,7 @@ import { traceHere } from './trace-here.ts';
 
 const [NAME, ADDRESS] = ['api.example', '203.0.113.7'];
 const none = (): never[] => [];
+const noLimit = (): undefined => undefined;
 
 interface Extras {
   request?: api.TracedRequest | undefined;
@@ -20,12 +21,13 @@ interface Extras {
   rules?: string;
   /** The destination, instead of the name. */
   to?: api.TraceParty;
+  port?: number;
 }
 
 function traced(
   allowed: string,
   denied?: string,
-  { request, isBlocked, isHost, audit = false, to, rules = '[]' }: Extras = {},
+  { request, isBlocked, isHost, audit = false, to, port = 80, rules = '[]' }: Extras = {},
 ): api.TraceResult {
   const labels = ['weir:network=app', `container:weir.egress=${allowed}`];
   if (denied !== undefined) labels.push(`weir:egress-deny=${denied}`);
@@ -53,12 +55,12 @@ function traced(
     },
     networks: { list: none, bridges: none },
     endpoints: { list: none },
-    requests: { limits: () => ({ ofFilter: () => undefined, ofRequest: () => undefined }) },
+    requests: { limits: () => ({ ofFilter: noLimit, ofRequest: noLimit, ofInterception: noLimit }) },
   });
   return traceHere(sources, {
     source: { labels },
     destination: to ?? { labels: [`fqdn:${NAME}`] },
-    dports: [{ port: 80, protocol: 'TCP' }],
+    dports: [{ port, protocol: 'TCP' }],
     wantsAdvice: true,
     ...(request && { request }),
   });
@@ -135,4 +137,14 @@ test('a request for an allowed name has that Host at the address of the name too
     return traced(`${NAME}:80`, undefined, { isHost: true, rules, request: { path: '/' } }).verdict;
   };
   assert.deepEqual([NAME, 'other.example'].map(verdictFor), ['allowed', 'denied']);
+});
+
+test('the server name is the name of the destination, and the header Host only for an address', () => {
+  const extras = { port: 443, request: { method: 'GET', host: 'third.example' } };
+  const allowed = `${NAME}:443 GET, third.example:443`;
+  assert.match(traced(allowed, undefined, extras).reason, /the host third.example is not the server name/);
+  assert.match(
+    traced(`${NAME}:443 GET`, undefined, { ...extras, to: { address: ADDRESS } }).reason,
+    /the server name third.example is denied/,
+  );
 });
