@@ -53,7 +53,11 @@ export async function importImage(folder: string, name: string, binaries: string
   try {
     await fillRoot(root, binaries);
     const pipe = 'tar -C "$1" -c . | docker -H "unix://$2" import --change "ENV PATH=/bin" - "$3"';
-    await run(['bash', '-o', 'pipefail', '-c', pipe, 'import', root, join(folder, 'docker.sock'), name]);
+    const command = ['bash', '-o', 'pipefail', '-c', pipe, 'import', root, join(folder, 'docker.sock'), name];
+    // Before Docker 23, dockerd's helper for tar is killed if the thread that has started it ends (moby/moby#44215).
+    await run(command).catch((error: Error) =>
+      error.message.includes('tar file(signal: killed)') ? run(command) : Promise.reject(error),
+    );
   } finally {
     rmSync(root, { recursive: true, force: true });
   }
