@@ -21,7 +21,7 @@ export interface ParsedTrace extends api.TraceRequest {
   /** All backends, if the destination is a service with several. `destination` is then the first of them. */
   backends?: api.TraceParty[];
   /** The DNS name that has resolved to the destination. */
-  destinationName?: string;
+  destinationName?: string | undefined;
   /** Set if the connection comes through a published port. The caller then applies the host firewall to that port. */
   isPublished?: boolean;
   /** With `isPublished`: the host that has that port. */

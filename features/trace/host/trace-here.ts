@@ -61,7 +61,7 @@ export interface HostQuery extends ParsedTrace {
  * too, because a rule on addresses may deny or allow one of them. The result is then the trace of that address.
  */
 export function traceHere(sources: TraceSources, request: HostQuery): Trace {
-  const result = runTrace(sources, request);
+  const result = runTrace(sources, { destinationName: dnsNameOf(request.destination), ...request });
   const refusal = refusedLookup(sources, request);
   if (refusal !== undefined) return withStep(result, refusal);
   if (result.verdict === 'denied') return traceAllowedAddress(sources, request) ?? result;
@@ -125,7 +125,7 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
     dports: request.dports,
     ...(asked !== undefined && { request: asked }),
     ...(serverName !== undefined && { serverName }),
-    destinationName: request.destinationName ?? dnsNameOf(request.destination),
+    destinationName: request.destinationName,
     secretOf: (name) => sources.secrets.get(name),
     proxyLimits: sources.requests.limits(),
     ...(destinationNetwork !== undefined && { destinationNetwork }),
