@@ -296,3 +296,68 @@ test('temporary hosts do not make a second host a member of etcd', async () => {
   await members.update();
   assert.deepEqual(added, ['b']);
 });
+
+/** Returns the members as the host `node` sees them, among the hosts a, b and c, and the calls that it makes. */
+function threeHosts(node: string, lists: EtcdMember[][], { runsEtcd = false, getsLock = true } = {}) {
+  const etcd = { peers: '', state: 'existing' } as const;
+  const membership: Membership = {
+    cluster: 'shop',
+    node,
+    address: node,
+    urls: [],
+    ...(runsEtcd && { etcd }),
+  };
+  const calls: string[] = [];
+  const members = new ClusterMembers(
+    sketchOf<ClusterMembersOptions>({
+      managed: {
+        ...{ membership, start: async () => {}, setUrls: async () => {} },
+        peerUrl: ({ address }: Membership) => `https://${address}:2480`,
+        becomeMember: async () => void (membership.etcd = etcd),
+        retire: async () => void calls.push('delete the data'),
+      },
+      nodes: {
+        list: () => ['a', 'b', 'c'].map((name) => ({ name, address: name, canStore: true })),
+        isLost: () => false,
+      },
+      etcd: {
+        list: async () => (lists.length > 1 ? lists.shift()! : lists[0]!),
+        add: async () => void calls.push('add'),
+        promote: () => Promise.reject(new Error('not in sync')),
+        update: async (id: string, url: string) => void calls.push(`${id} is at ${url}`),
+        stateOf: () => Promise.reject(new Error('no answer')),
+      },
+      turn: { take: async () => getsLock, release: async () => void calls.push('release') },
+      ...{ obstacleOf: async () => undefined, urls: [], log: silentLog, address: () => node },
+    }),
+  );
+  return { members, calls };
+}
+
+for (const isLearner of [true, false])
+  test(`a member that has moved keeps its data if a ${isLearner ? 'learner' : 'member'} was added meanwhile`, async () => {
+    const list = [memberAt('a', 'former'), { ...memberAt('b', 'b'), isLearner }];
+    const { members, calls } = threeHosts('a', [list], { runsEtcd: true });
+    await members.update();
+    assert.equal(calls[0], 'a is at https://a:2480');
+  });
+
+for (const [condition, lists, getsLock] of [
+  ['another host has the lock', [[memberAt('a', 'a')]], false],
+  ['a member has just left', [[memberAt('a', 'a'), memberAt('c', 'c')], [memberAt('a', 'a')]], true],
+  ['a member has just moved', [[memberAt('a', 'former')], [memberAt('a', 'a')]], true],
+] as [string, EtcdMember[][], boolean][])
+  test(`a host does not add itself to etcd if ${condition}`, async () => {
+    const { members, calls } = threeHosts('b', lists, { getsLock });
+    await members.update();
+    assert.deepEqual(calls, ['release']);
+  });
+
+test('a new member keeps the lock while it is a learner', async () => {
+  const before = [memberAt('a', 'a')];
+  const after = [...before, { ...memberAt('b', 'b'), isLearner: true }];
+  const { members, calls } = threeHosts('b', [before, before, after]);
+  await members.update();
+  await members.update();
+  assert.deepEqual(calls, ['add']);
+});

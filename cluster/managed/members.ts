@@ -7,8 +7,8 @@
  * All hosts compute the same next member: the first host in alphabetical order that is no member, has etcd installed
  * and publishes no "obstacle", which is a reason why it cannot run etcd. That host also replaces a member that is lost,
  * or that has left because its data was damaged. A new member starts as a learner, which does not vote until it has the
- * data. Members restart for an upgrade, or move to another address, one at a time under a lock (`Turn`), so that the
- * majority stays.
+ * data. Members join, restart for an upgrade, or move to another address one at a time, under a lock (`Turn`). So the
+ * majority stays, and a new member finds the others where they were when it added itself.
  *
  * For example, a has created the cluster, and b and c join. b adds itself as a learner, starts etcd and is promoted.
  * Then c does the same. If a is lost later, a fourth host d removes a's member and becomes one itself.
@@ -72,6 +72,11 @@ const MAX_SKIPPED = 4;
 /** Whether a member has answered, and takes part in etcd's consensus as its leader or as a follower. */
 function works(state: { role: string } | undefined): boolean {
   return state?.role === 'leader' || state?.role === 'follower';
+}
+
+/** Returns members as etcd's --initial-cluster lists them. */
+function peersOf(members: readonly EtcdMember[]): string {
+  return members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join();
 }
 
 export class ClusterMembers {
@@ -155,7 +160,15 @@ export class ClusterMembers {
     await this.#updateObstacle(membership, members);
     if (!(await this.#removeLost(membership, members)))
       await this.#reconcileOwnMember(membership, members, ownMember);
-    if (address === undefined) await this.#upgrade(members, ownMember);
+    if (address === undefined) await this.#upgradeOrRelease(members, ownMember);
+  }
+
+  /** Upgrades a voting member, or releases the lock of a host without a member. A new one keeps it until it votes. */
+  async #upgradeOrRelease(members: readonly EtcdMember[], ownMember: EtcdMember | undefined): Promise<void> {
+    const { managed, turn } = this.#options;
+    [this.problem, this.#isOutdated] = [undefined, false];
+    if (ownMember?.isLearner === false) await this.#upgrade(members, ownMember);
+    else if (managed.membership?.etcd === undefined) await turn.release();
   }
 
   /**
@@ -174,15 +187,13 @@ export class ClusterMembers {
     if (failures.length < MAX_STARTS) await managed.start();
   }
 
-  /**
-   * Finds the member of this host. The only member of a cluster is found by name, because it still has its former URL
-   * after a move.
-   */
+  /** Finds the member of this host. After a move, it still has its former URL, so it is found by name. */
   #ownMember(membership: Membership, members: readonly EtcdMember[]): EtcdMember | undefined {
-    const { managed } = this.#options;
-    const isOnlyMember =
-      members.length === 1 && membership.etcd !== undefined && members[0]!.name === membership.node;
-    return isOnlyMember ? members[0] : members.find(({ peerUrl }) => peerUrl === managed.peerUrl(membership));
+    const url = this.#options.managed.peerUrl(membership);
+    return (
+      members.find(({ peerUrl }) => peerUrl === url) ??
+      members.find(({ name }) => membership.etcd !== undefined && name === membership.node)
+    );
   }
 
   /** Removes the member of this host with its data if it cannot start, and the others have a majority without it. */
@@ -223,10 +234,8 @@ export class ClusterMembers {
   }
 
   /** Restarts the member of this host if another etcd was installed, while all others work. */
-  async #upgrade(members: readonly EtcdMember[], ownMember: EtcdMember | undefined): Promise<void> {
+  async #upgrade(members: readonly EtcdMember[], ownMember: EtcdMember): Promise<void> {
     const { etcd, managed, turn, log } = this.#options;
-    [this.problem, this.#isOutdated] = [undefined, false];
-    if (ownMember === undefined || ownMember.isLearner) return turn.release();
     const installed = await installedVersion();
     if (installed === undefined || installed === this.#runningVersion) return turn.release();
     const states = await Promise.all(
@@ -278,18 +287,24 @@ export class ClusterMembers {
     members: readonly EtcdMember[],
     ownMember: EtcdMember | undefined,
   ): Promise<void> {
-    const { managed, etcd, log } = this.#options;
+    const { managed, etcd } = this.#options;
     if (membership.etcd !== undefined && ownMember === undefined) await managed.retire();
     else if (membership.etcd === undefined && ownMember !== undefined) await etcd.remove(ownMember.id);
-    else if (membership.etcd === undefined && this.#isNext(membership, members)) {
-      await etcd.add(managed.peerUrl(membership));
-      const peers = members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join();
-      await managed.becomeMember(peers);
-      log.info('this host is a member of etcd now');
-    } else if (ownMember?.isLearner === true) await this.#promoteLearner(ownMember);
+    else if (membership.etcd === undefined && this.#isNext(membership, members))
+      await this.#addLearner(membership, members);
+    else if (ownMember?.isLearner === true) await this.#promoteLearner(ownMember);
     else if (ownMember !== undefined && ownMember.peerUrl !== managed.peerUrl(membership))
       await etcd.update(ownMember.id, managed.peerUrl(membership));
     else await this.#updateUrls(membership, members);
+  }
+
+  /** Adds this host to the members and starts its etcd, unless another host is changing them. */
+  async #addLearner(membership: Membership, members: readonly EtcdMember[]): Promise<void> {
+    const { managed, etcd, log } = this.#options;
+    if (!(await this.#takeTurn(members))) return this.#updateUrls(membership, members);
+    await etcd.add(managed.peerUrl(membership));
+    await managed.becomeMember(peersOf(members));
+    log.info('this host is a member of etcd now');
   }
 
   /**
@@ -373,10 +388,10 @@ export class ClusterMembers {
     return true;
   }
 
-  /** Takes the lock. Resolves to false if another host holds it, or if the number of members has changed in the meantime. */
+  /** Takes the lock. Resolves to false if another host holds it, or if the members have changed in the meantime. */
   async #takeTurn(members: readonly EtcdMember[]): Promise<boolean> {
     const { etcd, turn } = this.#options;
-    return (await turn.take()) && (await etcd.list()).length === members.length;
+    return (await turn.take()) && peersOf(await etcd.list()) === peersOf(members);
   }
 
   /** Removes this host from the members, and stops its etcd. */
@@ -435,7 +450,7 @@ export class ClusterMembers {
   }
 }
 
-/** A lock in the shared store, so that hosts do something one after the other: by default, restart or move their etcd. */
+/** A lock in the shared store, so that hosts do something one after the other: by default, change their member of etcd. */
 export class Turn {
   readonly #key: string;
   readonly #store: Store;
