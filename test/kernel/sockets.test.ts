@@ -32,7 +32,11 @@ import { scratchBpffs } from './scratch.ts';
 
 /** The address of the "container", which is also an address of the host. */
 const BACKEND = '127.7.7.7';
-const PORT = 47_001;
+/**
+ * The published port. The agent holds such a port, and this test does not. So it is below the ephemeral ports: the reply
+ * to a client with the same port would go to the backend.
+ */
+const PORT = 17_001;
 const HOST = 1;
 const PROTOCOL = { tcp: 6, udp: 17 } as const;
 

@@ -4,7 +4,8 @@ import { once } from 'node:events';
 import test from 'node:test';
 import { openUdpServers } from '../../base/kernel/index.ts';
 
-const PORT = 47_053;
+/** This port is below the ephemeral ports, so no client has it. */
+const PORT = 17_053;
 const SOCKETS = 4;
 const CLIENTS = 8;
 const PER_CLIENT = 5;
