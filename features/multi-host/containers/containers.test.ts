@@ -31,13 +31,14 @@ async function openHost(context: TestContext) {
   const connected = new Set<string>();
   /** For each confirmation, the number of containers that were connected by then. */
   const confirmations: number[] = [];
-  const endpoint = { networkId: NETWORK.id, owner: { identity: 301 } };
+  const endpoint = { networkId: NETWORK.id, addresses: [], owner: { identity: 301 } };
+  const endpoints = [endpoint];
   const containers = new ClusterContainers(
     sketchOf<ClusterContainersOptions>({
       ...{ shared: store, local: store, journals: folder, node: 'one', log: silentLog },
       ...{ address: () => '192.0.2.9', isLocal: () => false, onLabels: () => {}, hasPolicy: () => true },
       datapath: {
-        endpoints: { list: () => [endpoint], get: () => endpoint },
+        endpoints: { list: () => endpoints, get: () => endpoint },
         overlay: { add: (address) => void connected.add(address) },
       },
       nameMap: { setContainer: () => {} },
@@ -47,6 +48,8 @@ async function openHost(context: TestContext) {
       cluster: {
         nodes: { onPresence: new Listeners() },
         claims: { isConfirmed: true },
+        slices: {},
+        blocks: { has: () => false },
         confirmations: { report: () => void confirmations.push(connected.size) },
       },
     }),
@@ -56,7 +59,7 @@ async function openHost(context: TestContext) {
     await store.close();
     rmSync(folder, { recursive: true });
   });
-  return { containers, connected, confirmations };
+  return { containers, endpoints, connected, confirmations };
 }
 
 test('a host confirms the containers of the others only when all are connected', async (context) => {
@@ -64,6 +67,19 @@ test('a host confirms the containers of the others only when all are connected',
   containers.open();
   await until('a confirmation', () => confirmations.length > 0);
   assert.deepEqual([...new Set(confirmations)], [OTHERS]);
+});
+
+test('a host confirms what it has received before its first container, when it publishes that', async (context) => {
+  const { containers, endpoints, connected, confirmations } = await openHost(context);
+  const first = endpoints.pop()!;
+  containers.open();
+  await until('all are connected', () => connected.size === OTHERS);
+  await containers.publish();
+  assert.deepEqual(confirmations, []);
+
+  endpoints.push(first);
+  await containers.publish();
+  assert.deepEqual(confirmations, [OTHERS]);
 });
 
 test('a container starts only when the containers of other hosts are connected', async (context) => {

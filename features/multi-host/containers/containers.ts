@@ -166,6 +166,8 @@ export class ClusterContainers {
         throw new Error('the shared store has not confirmed the addresses of this host');
       const revision = await this.#records.publish(this.ownRecords());
       this.#hasFailed = false;
+      // With its first container, other hosts begin to wait for this one, also for what it has received before.
+      this.#confirm();
       return revision;
     } catch (error) {
       this.#hasFailed = true;
