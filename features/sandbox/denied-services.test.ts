@@ -2,35 +2,55 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import type { UserError } from '../../base/core/index.ts';
-import type { ServiceView } from '../../network/service/index.ts';
-import { checkDeniedServices } from './denied-services.ts';
+import { checkDeniedServices, deniedServiceWarning, type ServiceSources } from './denied-services.ts';
+import { labelRules } from './host.test-support.ts';
 
-const ofCompose = { containerName: 'shop-web-1', labels: { 'com.docker.compose.service': 'web' } };
-const ofSwarm = {
-  containerName: 'shop_api.1.x',
-  labels: { 'com.docker.swarm.service.name': 'shop_api', 'com.docker.stack.namespace': 'shop' },
-};
-const SERVICES = sketchOf<ServiceView[]>([
-  {
-    name: 'db',
-    addresses: ['10.0.0.9', 'fd00::9'],
-    port: 5432,
-    backends: [{ address: '2001:db8::7', port: 6432 }],
-  },
-  {
-    name: 'web',
-    addresses: [],
-    port: 80,
-    backends: [{ address: '10.0.0.2', port: 3000, member: ofCompose }],
-  },
-  { name: 'api', addresses: [], port: 80, backends: [{ address: '10.0.0.3', port: 80, member: ofSwarm }] },
-  { name: 'empty', addresses: [], port: 80, backends: [] },
-]);
+const ON_SHOP = 'weir:network=shop';
+const IN_STACK = 'container:com.docker.stack.namespace=shop';
+const CONTAINERS = [
+  ['shop-web-1', '10.0.0.2', 'container:com.docker.compose.service=web'],
+  ['shop_api.1.x', '10.0.0.3', 'container:com.docker.swarm.service.name=shop_api', IN_STACK],
+  ['pg', '10.0.0.5', 'container:role=data'],
+].map(([containerName, ipv4, ...labels]) => ({ containerName, ipv4, labels: [...labels, ON_SHOP] }));
+const GROUPS: Record<string, number> = { shop: 1, beside: 1, other: 2 };
+
+function service(name: string, port: number, backends: [string, number][], more = {}) {
+  const all = backends.map(([address, target]) => ({ address, port: target }));
+  return { name, port, protocol: 'tcp', network: 'shop', addresses: [], backends: all, ...more };
+}
+
+const SERVICES = [
+  service('db', 5432, [['2001:db8::7', 6432]], { addresses: ['10.0.0.9', 'fd00::9'] }),
+  service('web', 80, [['10.0.0.2', 3000]]),
+  service('api', 80, [['10.0.0.3', 80]]),
+  service('shop_api', 0, [['10.0.0.3', 0]], { protocol: 'any', addresses: ['10.0.0.8'] }),
+  service('native', 5432, [['192.168.1.10', 5432]]),
+  service('floats', 5432, [['192.168.1.99', 5432]]),
+  service('neighbour', 5432, [['192.168.1.11', 5432]]),
+  service('fixed', 5432, [['10.0.0.5', 5432]]),
+  service('far', 5432, [['10.0.1.5', 5432]]),
+  service('empty', 80, []),
+];
+
+function sourcesWith(...clients: object[]): ServiceSources {
+  const sources = {
+    host: ['192.168.1.10'],
+    floating: ['192.168.1.99'],
+    nodes: [{ address: '192.168.1.11' }],
+  };
+  const context = { mode: 'default', groupOf: (network: string) => GROUPS[network] ?? 0 };
+  return sketchOf<ServiceSources>({
+    services: { list: () => SERVICES },
+    endpoints: { list: () => [...CONTAINERS, ...clients] },
+    containers: { others: new Map([['b/10.0.1.5', { name: 'replica', labels: [ON_SHOP] }]]) },
+    datapath: { ipcache: { sources }, enforcement: { context } },
+    policyLabels: labelRules().policyLabels,
+  } as never);
+}
 
 function hintFor(denials: string, network = 'shop'): string | undefined {
-  const list = (): ServiceView[] => SERVICES.map((each) => ({ ...each, network: 'shop' }));
   try {
-    checkDeniedServices({ services: { list } }, denials, network);
+    checkDeniedServices(sourcesWith(), denials, network);
     return undefined;
   } catch (error) {
     return (error as UserError).hint ?? String(error);
@@ -45,14 +65,44 @@ test("a denial of a service's name or address that misses a backend gets that ba
     '10.0.0.9',
     '10.0.0.9/32:5432',
     '[fd00:0::9]:5432',
+    'db, [2001:db8::7]:6432/udp',
   ])
     assert.equal(hintFor(`a.example, ${entry}`), 'write [2001:db8::7]:6432', entry);
   for (const denials of ['web:80', 'web:80, 10.0.0.2:3000']) assert.equal(hintFor(denials), 'write web:3000');
+  assert.equal(hintFor('10.0.0.8:80'), 'write shop_api in place of the address');
 });
 
-test('a denial that covers the backends, or is for another port or network, is in order', () => {
+for (const [name, useless, entry] of [
+  ['native', '192.168.1.10', 'host:5432'],
+  ['floats', '192.168.1.99', 'host:5432'],
+  ['neighbour', 'host', '192.168.1.11:5432'],
+  ['fixed', '10.0.0.5', 'pg:5432'],
+  ['far', '10.0.1.5', 'replica:5432'],
+  ['api', 'api:80', 'shop_api:80'],
+])
+  test(`the service ${name} is denied by ${entry}, and not by ${useless}`, () => {
+    assert.equal(hintFor(`${name}, ${useless}`), `write ${entry}`);
+    assert.equal(hintFor(`${name}, ${entry}`), undefined);
+  });
+
+test('the name of a service counts in its network group, and its address everywhere', () => {
   assert.equal(hintFor('db', 'other'), undefined);
-  const ofPorts = ['db:5431', 'db:5433', 'web:3000', 'web:80, shop-web-1:3000', 'db, [2001:db8::7]:6432'];
-  for (const denials of ['', 'web', 'api:80', 'empty', ...ofPorts])
+  assert.equal(hintFor('db', 'beside'), 'write [2001:db8::7]:6432');
+  assert.equal(hintFor('10.0.0.9', 'other'), 'write [2001:db8::7]:6432');
+});
+
+test('a denial that covers the backends in any way, or is for another port, is in order', () => {
+  const ofPorts = ['db:5431', 'db:5433', 'db:5432/udp', 'web:3000', 'web:80, shop-web-1:3000'];
+  const wider = ['db, [2001:db8::]/32', 'db, world', 'fixed, role=data', 'neighbour, remote-node'];
+  for (const denials of ['', 'web', 'empty', 'shop_api', 'shop_api:80', ...ofPorts, ...wider])
     assert.equal(hintFor(denials), undefined, denials);
+});
+
+test("the status names a container whose label misses a backend, and knows the short names of its stack's services", () => {
+  const warningFor = (...labels: string[]) =>
+    deniedServiceWarning(
+      sourcesWith({ containerName: 'job', network: 'shop', labels: ['weir:egress-deny=api', ...labels] }),
+    );
+  assert.match(warningFor() ?? '', /of job: "api" does not deny the service api.*write shop_api:80/);
+  assert.equal(warningFor(IN_STACK), undefined);
 });

@@ -2,77 +2,163 @@
  * Finds the entries of `weir.egress-deny` that name a service, and yet leave it open. Rules see a connection to a service
  * only after its translation, as one to the backend. So `db:5432` denies nothing if the service `db` leads to an external
  * server, to containers with other names, or to another port. Nor does the service's address.
+ *
+ * A trace decides whether a backend is open: it goes there from a client that may reach everything but the entries.
  */
-import { tryAddress, UserError } from '../../base/core/index.ts';
-import type { EndpointView } from '../../network/endpoint/index.ts';
-import type { BackendView, ServiceView } from '../../network/service/index.ts';
-import { DENY_KEY, DENY_LABEL, splitItem, splitItems, validItem } from '../../policy/index.ts';
+import { parseCidr, tryAddress, UserError } from '../../base/core/index.ts';
+import { NAME_LABEL, networkLabel } from '../../base/identity/index.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { EndpointView, PolicyLabels } from '../../network/endpoint/index.ts';
+import type { ServiceView } from '../../network/service/index.ts';
+import {
+  compile,
+  DENY_KEY,
+  DENY_LABEL,
+  type Rule,
+  SERVICE_LABELS,
+  splitItem,
+  splitItems,
+  STACK_LABEL,
+  trace,
+  validItem,
+} from '../../policy/index.ts';
+import type { ClusterContainers } from '../multi-host/index.ts';
 
-interface Sources {
+export interface ServiceSources {
   services: { list(): ServiceView[] };
+  endpoints: { list(): readonly EndpointView[] };
+  /** Undefined on a single host. */
+  containers: Pick<ClusterContainers, 'others'> | undefined;
+  datapath: Pick<Datapath, 'enforcement' | 'ipcache'>;
+  policyLabels: PolicyLabels;
 }
 
+interface Client {
+  denials: string;
+  network: string;
+  /** The label of its Swarm stack, if it has one. Its entries can leave the stack's name out. */
+  stack: string[];
+}
+
+/** What is at the address of a backend. */
+interface Peer {
+  /** What an entry should call it. */
+  name: string;
+  labels: readonly string[];
+}
+
+type Port = Parameters<typeof trace>[1]['dports'][number];
+
+const ALLOW_ALL: Rule = { labels: [], endpointSelector: {}, egress: [{ toEntities: ['all'] }] };
+
 /** Throws UserError POLICY_LABEL_INVALID if the entries of `--deny` have such an entry. */
-export function checkDeniedServices({ services }: Sources, denials: string, network: string): void {
-  const open = denials === 'none' ? undefined : findOpenService(denials, services.list(), network);
+export function checkDeniedServices(sources: ServiceSources, denials: string, network: string): void {
+  if (denials === 'none') return;
+  const open = findOpenService(sources, sources.services.list(), { denials, network, stack: [] });
   if (open !== undefined)
     throw new UserError('POLICY_LABEL_INVALID', `--deny ${open.problem}`, { hint: open.hint });
 }
 
 /** Returns a warning for `weir status` about the first container whose label has such an entry. */
-export function deniedServiceWarning(
-  parts: Sources & { endpoints: { list(): readonly EndpointView[] } },
-): string | undefined {
+export function deniedServiceWarning(sources: ServiceSources): string | undefined {
   let services: ServiceView[] | undefined;
-  for (const { containerName, network, labels } of parts.endpoints.list()) {
-    const denials = labels.find((label) => label.startsWith(`${DENY_LABEL}=`))?.slice(DENY_LABEL.length + 1);
-    const open = denials && findOpenService(denials, (services ??= parts.services.list()), network);
-    if (open) return `label ${DENY_KEY} of ${containerName}: ${open.problem} (${open.hint})`;
+  for (const { containerName, network, labels } of sources.endpoints.list()) {
+    const denials = valueOf(labels, DENY_LABEL);
+    if (denials === undefined) continue;
+    const stack = labels.filter((label) => label.startsWith(`${STACK_LABEL}=`));
+    const open = findOpenService(sources, (services ??= sources.services.list()), {
+      denials,
+      network,
+      stack,
+    });
+    if (open !== undefined) return `label ${DENY_KEY} of ${containerName}: ${open.problem} (${open.hint})`;
   }
   return undefined;
 }
 
 function findOpenService(
-  denials: string,
+  sources: ServiceSources,
   services: readonly ServiceView[],
-  network: string,
+  client: Client,
 ): { problem: string; hint: string } | undefined {
-  const entries = splitItems(denials).filter((entry) => validItem(entry) !== undefined);
-  for (const { name, addresses, port, backends } of services.filter((each) => each.network === network)) {
-    const entry = entries.find((each) => covers(each, [name, ...addresses], port));
-    if (entry === undefined) continue;
-    const open = backends.find(
-      (backend) => !entries.some((each) => covers(each, namesOf(backend), backend.port)),
-    );
-    if (open !== undefined)
-      return {
-        problem: `${JSON.stringify(entry)} does not deny the service ${name}, because rules apply to its backends`,
-        hint: `write ${namesOf(open)[0]!.replace(/.*:.*/, '[$&]')}:${open.port}`,
-      };
+  const { context } = sources.datapath.enforcement;
+  const entries = splitItems(client.denials).flatMap((entry) =>
+    validItem(entry) === undefined ? [] : { entry, peer: peerOf(entry) },
+  );
+  for (const service of services) {
+    // The name of a service resolves on all networks of its group.
+    const isVisible = context.groupOf(service.network) === context.groupOf(client.network);
+    const names = [...(isVisible ? [service.name] : []), ...service.addresses];
+    for (const { entry } of entries.filter(({ peer }) => names.includes(peer))) {
+      const port = portMeantBy(entry, service);
+      const open = port && findOpenBackend(sources, client, service, port);
+      if (open !== undefined)
+        return {
+          problem: `${JSON.stringify(entry)} does not deny the service ${service.name}, because rules apply to its backends`,
+          hint: `write ${open}`,
+        };
+    }
   }
   return undefined;
 }
 
-/** Returns what an entry can call a backend, the most lasting name first. A rule for an address matches no container. */
-function namesOf({ member, address }: BackendView): string[] {
-  if (member === undefined) return [address];
-  const { labels, containerName } = member;
-  const inStack = labels['com.docker.swarm.service.name']?.replace(
-    `${labels['com.docker.stack.namespace']}_`,
-    '',
-  );
-  return [
-    labels['com.docker.compose.service'],
-    inStack,
-    labels['com.docker.swarm.service.name'],
-    containerName,
-  ].filter((each) => each !== undefined);
+/** Returns the peer of an entry. A single address is returned in its usual form. */
+function peerOf(entry: string): string {
+  const { peer } = splitItem(entry);
+  return tryAddress(peer.replace(/^\[|\]|\/(32|128)\]?$/g, '')) ?? peer;
 }
 
-/** Whether an entry has one of the names or addresses, and the port. */
-function covers(entry: string, names: readonly string[], port: number): boolean {
-  const { peer, port: ports = '0-65535' } = splitItem(entry);
-  const [first = 0, last = first] = ports.split('-').map(Number);
-  const address = tryAddress(peer.replace(/^\[|\]|\/(32|128)\]?$/g, ''));
-  return names.includes(address ?? peer) && first <= port && port <= last;
+/** Returns the port of the service that an entry has, if it has one. A service of Swarm has all ports. */
+function portMeantBy(entry: string, { port, protocol }: ServiceView): Port | undefined {
+  const { port: range = '1-65535', protocol: written = protocol.replace('any', 'tcp') } = splitItem(entry);
+  const [first = 0, last = first] = range.split('-').map(Number);
+  const meant = { port, protocol: written.toUpperCase() as Port['protocol'] };
+  if (protocol === 'any') return { ...meant, port: first };
+  return written.toLowerCase() === protocol && first <= port && port <= last ? meant : undefined;
+}
+
+/** Returns the entry for the first backend that the client still reaches through this port of the service. */
+function findOpenBackend(
+  sources: ServiceSources,
+  { denials, network, stack }: Client,
+  service: ServiceView,
+  meant: Port,
+): string | undefined {
+  const source = [`${DENY_LABEL}=${denials}`, ...stack, networkLabel(network)];
+  const denying = sources.policyLabels.rulesOf(source).filter(({ egressDeny }) => egressDeny !== undefined);
+  const policy = compile([ALLOW_ALL, ...denying]);
+  const keepsPort = service.protocol === 'any';
+  for (const { address, port } of service.backends) {
+    const { name, labels } = peerAt(sources, address);
+    const dports = [keepsPort ? meant : { ...meant, port }];
+    const query = { source, destination: labels, dports, side: 'egress' } as const;
+    if (trace(policy, query, sources.datapath.enforcement.context).verdict !== 'denied')
+      return keepsPort ? `${name} in place of the address` : `${name}:${port}`;
+  }
+  return undefined;
+}
+
+/** A rule for an address matches neither a container nor this host, so these get their own names and labels. */
+function peerAt({ endpoints, containers, datapath }: ServiceSources, address: string): Peer {
+  const own = endpoints.list().find(({ ipv4, ipv6 }) => address === ipv4 || address === ipv6);
+  if (own !== undefined) return containerPeer({ name: own.containerName, labels: own.labels });
+  for (const [key, other] of containers?.others ?? [])
+    if (key.endsWith(`/${address}`)) return containerPeer(other);
+  const { host, floating, nodes } = datapath.ipcache.sources;
+  if ([...host, ...floating].includes(address)) return { name: 'host', labels: ['reserved:host'] };
+  const ofNode = nodes.some((node) => node.address === address) ? ['reserved:remote-node'] : [];
+  return { name: address.replace(/.*:.*/, '[$&]'), labels: [...ofNode, `cidr:${parseCidr(address).text}`] };
+}
+
+/**
+ * Prefers the name of a container's service, which lasts longer than its own. The identity has the container's name only
+ * once a rule uses it, so it is added.
+ */
+function containerPeer({ name, labels }: Peer): Peer {
+  const [service = name] = SERVICE_LABELS.flatMap((key) => valueOf(labels, key) ?? []);
+  return { name: service, labels: [...labels, `${NAME_LABEL}=${name}`] };
+}
+
+function valueOf(labels: readonly string[], key: string): string | undefined {
+  return labels.find((label) => label.startsWith(`${key}=`))?.slice(key.length + 1);
 }

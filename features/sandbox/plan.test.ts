@@ -5,6 +5,7 @@ import { randomUUID } from 'node:crypto';
 import { test } from 'node:test';
 import { rootCertificates } from 'node:tls';
 import { type api, UserError } from '../../base/core/index.ts';
+import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import type { DockerImage } from '../../driver/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import { type Secret, TRUST_TARGET } from '../secrets/index.ts';
@@ -37,10 +38,13 @@ const CONFIG = {
 } as const;
 const SANDBOX = { 'weir.inspect': 'all', 'weir.deny-response': 'icmp', 'weir.only-labels': 'true' };
 
+const datapathWith = (audit: boolean) => sketchOf<Sources['datapath']>({ audit, enforcement: {} });
+
 function plan(spec: api.SandboxSpec, sources: Partial<Sources> = {}): Promise<api.SandboxPlan> {
   return planSandbox(
     {
-      ...{ ...labelRules(), config: CONFIG, datapath: { audit: false } },
+      ...{ ...labelRules(), config: CONFIG, datapath: datapathWith(false) },
+      ...{ endpoints: { list: () => [] }, containers: undefined },
       secrets: { require: (name) => SECRETS.find((secret) => secret.name === name)! },
       networks: { list: () => [{ id: 'n1', name: 'own' }] },
       services: { list: () => [] },
@@ -128,7 +132,7 @@ test('a host that would not enforce the rules starts no sandbox', async () => {
   for (const sources of [
     { config: { ...CONFIG, policyLabels: 'off' } },
     { config: { ...CONFIG, policyMode: 'never' } },
-    { datapath: { audit: true } },
+    { datapath: datapathWith(true) },
     swarm,
   ] as const)
     await assert.rejects(plan({}, sources), { code: 'SANDBOX_OPEN' });

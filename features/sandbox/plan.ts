@@ -10,9 +10,7 @@ import { type api, countsFromImage, splitList, UserError } from '../../base/core
 import { type DockerClient, type DockerImage, driverName } from '../../driver/index.ts';
 import type { DockerConfig } from '../../driver/settings.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
-import type { PolicyLabels } from '../../network/endpoint/index.ts';
 import type { HostPresets } from '../../network/index.ts';
-import type { ServiceRegistry } from '../../network/service/index.ts';
 import {
   allowedProxyWarnings,
   DENY_KEY,
@@ -39,7 +37,7 @@ import {
   trustVariables,
   usableSecrets,
 } from '../secrets/index.ts';
-import { checkDeniedServices } from './denied-services.ts';
+import { checkDeniedServices, type ServiceSources } from './denied-services.ts';
 import { GIT_SETTINGS, gitVariables } from './git-remotes.ts';
 import { passesTls, trustFolderFor } from './image-trust.ts';
 import { liftedOperationWarnings } from './lifted-operations.ts';
@@ -68,16 +66,14 @@ const OPTION_TERMS: InspectionTerms = {
 const JAVA = 'JAVA_TOOL_OPTIONS';
 const NPM_SETTINGS = `NPM_CONFIG_GLOBALCONFIG=${TRUST_TARGET}/npmrc`;
 
-interface Sources {
+interface Sources extends ServiceSources {
   config: Pick<
     ProxyConfig & DockerConfig,
     'policyLabels' | 'policyMode' | 'scope' | 'upstreamProxy' | 'runDir' | 'proxyEngine'
   >;
   secrets: Pick<Secrets, 'require'>;
-  datapath: Pick<Datapath, 'audit'>;
+  datapath: ServiceSources['datapath'] & Pick<Datapath, 'audit'>;
   networks: { list(): readonly { id: string; name?: string | undefined }[] };
-  services: Pick<ServiceRegistry, 'list'>;
-  policyLabels: PolicyLabels;
   presets: Pick<HostPresets, 'current' | 'refresh'>;
   docker: Pick<DockerClient, 'image' | 'imageFiles'>;
   authority: Pick<Authority, 'trustFolderWith'>;

@@ -92,6 +92,34 @@ test('a denial of a service that would leave it open is refused, or named in the
   await remove(host, 'client');
 });
 
+test('the hint for a service with a fixed backend names what is at its address, and denies it', async (host) => {
+  const site = await host.docker('inspect', '-f', '{{.NetworkSettings.Networks.shop.IPAddress}}', 'site');
+  const refusal = async (denied: string): Promise<string> =>
+    (await runSandbox(host, ['--network', 'shop', '--deny', denied], ['--rm', IMAGE, 'true'])).stderr;
+  for (const [name, address] of Object.entries({ fixed: site, native: HOST }))
+    await host.weir(
+      'service',
+      'create',
+      name,
+      '--network',
+      'shop',
+      '--port',
+      '81',
+      '--backend',
+      `${address}:81`,
+    );
+  assert.match(await refusal(`fixed, ${site}:81`), /write site:81/);
+  assert.match(await refusal(`native, ${HOST}:81`), /write host:81/);
+  assert.doesNotMatch(await refusal('fixed, site:81, native, host:81'), /does not deny/);
+  const services = await host.weirJson<api.Service[]>('service', 'list');
+  await startClient(host, 'fixed, site:81, native, host:81');
+  for (const { name, frontend } of services.filter((each) => each.origin.includes('command'))) {
+    assert.ok(await isDropped(host, 'client', frontend.address, 81), name);
+    await host.weir('service', 'delete', name);
+  }
+  await remove(host, 'client');
+});
+
 test('a denied request holds at a port that leads to another number, beside the rules for that number', async (host) => {
   await startClient(host, 'old.example:2222 GET /.*, git.example:8080 GET /.*, ads.example');
   await until('another name passes', async () => (await request(host, 'other.test', 2222)) === '200');
