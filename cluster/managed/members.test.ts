@@ -4,8 +4,8 @@ import { Listeners, monotonicClock, silentLog } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { installEtcd } from './installed-etcd.test-support.ts';
 import type { Membership } from './membership.ts';
-import type { EtcdMember } from '../../base/kvstore/index.ts';
-import { ClusterMembers } from './members.ts';
+import type { EtcdMember, Store } from '../../base/kvstore/index.ts';
+import { ClusterMembers, Turn } from './members.ts';
 import type { ClusterMembersOptions } from './members.ts';
 
 const turn = { take: async () => true, release: async () => {} };
@@ -360,4 +360,40 @@ test('a new member keeps the lock while it is a learner', async () => {
   await members.update();
   await members.update();
   assert.deepEqual(calls, ['add']);
+});
+
+test('a host keeps the lock while its agent restarts, and loses it when it is lost', async () => {
+  let isLost = false;
+  const store = sketchOf<Store>({
+    get: async () => ({ value: 'a', revision: 1 }),
+    compareAndSwap: async () => true,
+  });
+  const nodes = { isAbsent: () => true, isLost: () => isLost };
+  assert.equal(await new Turn(store, nodes, 'b').take(), false);
+  isLost = true;
+  assert.equal(await new Turn(store, nodes, 'b').take(), true);
+});
+
+test('the only member releases the lock while a missing host keeps it from moving', async ({ mock }) => {
+  const release = mock.fn(async () => {});
+  const members = new ClusterMembers(
+    sketchOf<ClusterMembersOptions>({
+      managed: {
+        membership: { node: 'a', address: 'a', urls: [], etcd: {} },
+        ...{ start: async () => {}, setUrls: async () => {} },
+        peerUrl: ({ address }: Membership) => `https://${address}:2480`,
+      },
+      etcd: { list: async () => [memberAt('a', 'a')], stateOf: () => Promise.reject(new Error('no answer')) },
+      nodes: { list: () => [], isLost: () => false, isPresent: () => false, requireUnique: async () => {} },
+      ...{ peers: () => new Map([['d', { address: 'd' }]]), turn: { ...turn, release } },
+      ...{ urls: [], log: silentLog, address: () => '198.51.100.7' },
+    }),
+  );
+  const clock = mock.method(monotonicClock, 'now', () => 1_000);
+  await members.update();
+  release.mock.resetCalls();
+  clock.mock.mockImplementation(() => 31_000);
+  await members.update();
+  assert.match(members.problem ?? '', /cannot move/);
+  assert.equal(release.mock.callCount(), 1);
 });

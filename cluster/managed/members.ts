@@ -376,11 +376,14 @@ export class ClusterMembers {
     members: readonly EtcdMember[],
     ownMember: EtcdMember | undefined,
   ): Promise<boolean> {
-    const { nodes, move, restart } = this.#options;
+    const { nodes, turn, move, restart } = this.#options;
     await nodes.requireUnique(address); // On a cloned machine, `ownMember` is the member of the original.
     const isOnlyMember = !members.some((member) => member !== ownMember && !member.isLearner);
     this.problem = isOnlyMember ? this.#reasonToKeepAddress(address) : undefined;
-    if (this.problem !== undefined || (isOnlyMember && members.length > 1)) return false;
+    if (this.problem !== undefined || (isOnlyMember && members.length > 1)) {
+      await turn.release(); // An attempt that has failed may have left the lock, which new members need.
+      return false;
+    }
     if (ownMember !== undefined && !(await this.#takeTurn(members))) return false;
     if (!isOnlyMember) await this.#resign(ownMember);
     await move(address);
@@ -454,23 +457,26 @@ export class ClusterMembers {
 export class Turn {
   readonly #key: string;
   readonly #store: Store;
-  readonly #nodes: Pick<Nodes, 'isAbsent'>;
+  readonly #nodes: Pick<Nodes, 'isLost'>;
   readonly #node: string;
   /** Whether this host may hold the lock. True at first, because an earlier process may have taken it. */
   #mayHoldLock = true;
 
-  constructor(store: Store, nodes: Pick<Nodes, 'isAbsent'>, node: string, key = KEY) {
+  constructor(store: Store, nodes: Pick<Nodes, 'isLost'>, node: string, key = KEY) {
     this.#key = key;
     this.#store = store;
     this.#nodes = nodes;
     this.#node = node;
   }
 
-  /** Takes the lock. Resolves to false if another host holds it and still runs. */
+  /**
+   * Takes the lock. Resolves to false if another host holds it, unless that host is lost. A host that is only absent
+   * keeps it, because a move ends with a restart of its agent.
+   */
   async take(): Promise<boolean> {
     const found = await this.#store.get(this.#key);
     const holder = found?.value as string | undefined;
-    if (holder !== undefined && holder !== this.#node && !this.#nodes.isAbsent(holder)) return false;
+    if (holder !== undefined && holder !== this.#node && !this.#nodes.isLost(holder)) return false;
     this.#mayHoldLock = true;
     return this.#store.compareAndSwap(this.#key, this.#node, found?.revision ?? 0);
   }
