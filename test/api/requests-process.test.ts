@@ -15,6 +15,7 @@ import { createServer, type ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { findHaproxy, stopProxyProcess } from '../../features/l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { isLong, longTest } from '../support/long.ts';
@@ -151,6 +152,22 @@ test('replaces a process with another configuration, which finishes its requests
     assert.ok(rig.records.map(pathOf).includes('/held'), "the old process's log is read too");
   }
   await until('the end of the old process', () => !rig.pids.includes(old!));
+});
+
+test('`catchUp` waits for the log of a process whose replacement has just begun', async () => {
+  await allow('/a');
+  await rig.connect(SLOT).status('GET /first');
+  await rig.record((record) => pathOf(record) === '/first');
+  // The reader pauses after a line, so the next one is still unread when the replacement begins.
+  spawnSync('curl', ['-s', '--noproxy', '*', `http://${SERVER}:${portOf(SLOT)}/last`]);
+  const old = rig.engine.process;
+  const headerMatches = [{ name: 'X-Further', value: '1', mismatch: 'ADD' as const }];
+  const applied = rig.engine.apply([httpSlot(SLOT, { headerMatches })]);
+  while (rig.engine.process === old) await nextTurn();
+  await rig.engine.catchUp(new AbortController().signal);
+  const paths = rig.records.map(pathOf);
+  await applied;
+  assert.ok(paths.includes('/last'));
 });
 
 longTest('replaces a process whose control socket was deleted', async () => {

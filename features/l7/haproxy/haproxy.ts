@@ -50,6 +50,7 @@ import { canTerminate } from './terminating.ts';
 import { SavedTlsSetup } from './tls-setup.ts';
 
 const LIMIT_CHECK_MS = 2_000;
+const REPLACING_MS = 10;
 const CONFIG_FILE = 'haproxy.cfg';
 /** HAProxy's flag for reusing buffers instead of calling malloc for each request. */
 const POOLS = '-dMglobal';
@@ -88,6 +89,8 @@ class Haproxy implements Engine {
   #checkerStart: Promise<void> | undefined;
   #reader: Task | undefined;
   readonly #replacedLogs: ReplacedLogs;
+  /** Whether `apply` is replacing the process. For a moment, nothing reads the old one's log then. */
+  #isReplacing = false;
   #limitCheck: Task | undefined;
   /** The warning about a connection limit, while one is reached. */
   #limitWarning: string | undefined;
@@ -151,6 +154,8 @@ class Haproxy implements Engine {
         'a secret or rule changes a further header',
       this.#tlsSetup.cover(sites) && 'the roots have changed, or a rule has a new certificate',
     ].find((text) => text !== false);
+    this.#isReplacing = reason !== undefined;
+    using _ = { [Symbol.dispose]: (): void => void (this.#isReplacing = false) };
     if (reason !== undefined) await this.#release();
     const process = (this.#process ??= this.#createProcess(reason));
     this.#setSiteProblems(sites.problems);
@@ -205,6 +210,7 @@ class Haproxy implements Engine {
   }
 
   async catchUp(signal: AbortSignal): Promise<void> {
+    while (this.#isReplacing) await sleep(REPLACING_MS, undefined, { signal });
     const socket = this.#process?.isReady === true ? this.#process.path(SOCKET) : undefined;
     if (socket !== undefined) await this.#logProgress.catchUp(() => readRing(socket, RING, signal), signal);
     await this.#replacedLogs.catchUp(signal);
