@@ -97,3 +97,11 @@ test('the hints stay right after more lists than are kept', () => {
   for (let at = 0; at < 260; at++)
     assert.equal(hintFor(`n${at}.io`, { names: [`a.n${at}.io`] }), `add a.n${at}.io`);
 });
+
+test('another protocol on the port of a denied request gets that entry, also for another server', () => {
+  const origins = ['weir:egress-deny=c.io:9443, a.io:8443 PUT /.*, .a.io:9443 PUT /.*'];
+  const hintAt = (port: number, method = '') =>
+    denialHint(origins, { names: ['b.io'], labels: [], port, request: { method, path: '' } });
+  assert.match(hintAt(9443) ?? '', /^".a.io:9443 PUT .* only plain HTTP.*deny all of .a.io:9443 instead/);
+  assert.deepEqual([hintAt(9443, 'GET'), hintAt(9444), hintAt(8443)], [undefined, undefined, undefined]);
+});

@@ -12,6 +12,7 @@ import { parsePattern } from '../requests/pattern.ts';
 import { selectorName, selectsName } from '../resolve/dns-name.ts';
 import type { HttpRule, PortRule } from '../rule.ts';
 import { type DeniedEnds, missingCluster } from './cluster-hint.ts';
+import { DENY_LABEL, WEB_PORTS } from './egress-deny.ts';
 import { respellItem, validItem } from './item-spelling.ts';
 import { respellPath } from './path-spelling.ts';
 import type { PeerItem } from './peer-text.ts';
@@ -44,7 +45,21 @@ export function denialHint(origins: readonly string[], denial: Denial): string |
     const mistake = check(denial);
     if (mistake !== undefined) return mistakeText(item, mistake);
   }
-  return undefined;
+  return denial.request?.method === '' ? deniedRequestHint(origins, denial) : undefined;
+}
+
+/** Finds the entry of `weir.egress-deny` for which the proxy expects HTTP on this port. It may be for another server. */
+function deniedRequestHint(labels: readonly string[], { port = 0 }: Denial): string | undefined {
+  const text = labels.find((label) => label.startsWith(`${DENY_LABEL}=`))?.slice(DENY_LABEL.length + 1);
+  if (text === undefined || WEB_PORTS.includes(port)) return undefined;
+  const item = splitItems(text).find((each) => {
+    // An entry may stand for a whole domain, with a dot before the name.
+    const [rule] = validItem(each.replace(/^\./, '*.'))?.toPorts ?? [];
+    return rule?.rules !== undefined && sharesTcpPort(rule.ports, [{ port: String(port), protocol: 'TCP' }]);
+  });
+  if (item === undefined) return undefined;
+  const message = `with this denial, port ${port} accepts only plain HTTP, at all servers`;
+  return mistakeText(item, { message, hint: `deny all of ${splitRequest(item)[0]} instead` });
 }
 
 /**
