@@ -1,7 +1,7 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { sized } from '../base/core/long.test-support.ts';
-import { AddressBlock, ANY } from './address-block.ts';
+import { AddressBlock, ANY, UNKNOWN } from './address-block.ts';
 import { setUp, next, pool, refused } from './ipam.test-support.ts';
 import { allocateAll } from './lookups.test-support.ts';
 
@@ -43,4 +43,16 @@ test('a container prefers its own last address to that of a namesake, and takes 
   const choiceOf = (id: string, name: string): bigint | undefined =>
     block.choose([{ first: 0n, last: 9n }], { ...ANY, claimant: { id, name } });
   assert.deepEqual([choiceOf('a', 'web'), choiceOf('d', 'web'), choiceOf('d', 'new')], [1n, 2n, 4n]);
+});
+
+test("above the limit of the quarantine, the oldest address is reused even if Docker's state is unknown", () => {
+  const [block, range] = [new AddressBlock(), { first: 0n, last: 2_000n }];
+  block.extend(range, []);
+  const release = (number: bigint) =>
+    block.remember(number, { owner: { id: `c${number}`, name: '' }, order: 0, freedAt: 0 });
+  for (let number = 0n; number < 1_024n; number++) release(number);
+  assert.equal(block.choose([range], UNKNOWN), 1_024n);
+  release(1_024n);
+  assert.equal(block.choose([range], { ...UNKNOWN, claimant: { id: 'new', name: 'new' } }), 0n);
+  assert.equal(block.choose([range], { ...ANY, existing: new Set(['c0']) }), 1n);
 });

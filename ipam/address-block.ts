@@ -106,9 +106,11 @@ export class AddressBlock {
   choose(ranges: readonly NumberRange[], claims: Claims): bigint | undefined {
     const previousNumber = this.#previousAddress(ranges, claims);
     if (previousNumber !== undefined) return previousNumber;
-    if (this.#releases.size > MAX_RELEASES)
-      return this.#reusable(ranges, claims) ?? this.#unused(ranges, claims);
-    return this.#unused(ranges, claims) ?? this.#reusable(ranges, claims);
+    if (this.#releases.size <= MAX_RELEASES)
+      return this.#unused(ranges, claims) ?? this.#reusable(ranges, claims);
+    // Docker's state may stay unknown. Keeping all addresses for their containers would then use up one subnet after another.
+    const existing = claims.existing === UNKNOWN.existing ? NONE : claims.existing;
+    return this.#reusable(ranges, { ...claims, existing }) ?? this.#unused(ranges, claims);
   }
 
   /** Allocates an address that no other pool of the address space has allocated. */

@@ -47,8 +47,7 @@ test(`nothing leaks when ${CYCLES} endpoints are created and removed`, async (co
   await crowd.start();
   await crowd.createNetwork();
   for (let number = 0; number < STAYING; number++) await crowd.join(1_000_000 + number, { kind: 'stays' });
-  // one-time allocations are done by now, and the number of quarantined addresses (30 s) has reached its
-  // maximum
+  // one-time allocations are done by now, and the number of quarantined addresses has reached its maximum
   await churn(crowd, 0, CYCLES / 2);
   const before = await crowd.footprint();
   await churn(crowd, CYCLES, CYCLES);
