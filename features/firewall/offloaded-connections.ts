@@ -76,7 +76,8 @@ export class OffloadedConnections implements Comparison {
 
   async differences(): Promise<string[]> {
     if (!this.#parts.hostFirewall.policy.isEnforced) return [];
-    const passing = (await this.#outdated()).filter(({ isOffloaded }) => isOffloaded);
+    const outdated = await this.#outdated();
+    const passing = outdated.length === 0 ? [] : outdated.filter(denialTest(this.#parts));
     return [...new Set(passing.map(({ destination }) => destination.port))].map(
       (port) =>
         `a flowtable keeps denied connections to port ${port} open: delete the nftables table that has it, and load it again when their clients have given up`,
@@ -105,7 +106,9 @@ export class OffloadedConnections implements Comparison {
     let count = 0;
     for (const protocol of [TCP, UDP])
       for (const each of this.#list(protocol, CUT)) {
-        if (each.isOffloaded ? isDenied(each) : each.hasLabel && !isDenied(each)) found.push(each);
+        // A cut connection is offloaded again if a packet passes between the change of the rules and this check.
+        if ((each.isOffloaded || each.hasLabel) && (isDenied(each) ? each.isOffloaded : each.hasLabel))
+          found.push(each);
         if (++count % BATCH === 0) await nextTurn();
       }
     return found;

@@ -22,9 +22,12 @@ const datapath = sketchOf<Datapath>({
   uplinks: { exits: [] },
 });
 
+/** The port of a cut connection that has got into the flowtable again. */
+let offloadedAgain = 0;
+
 function* asOffloaded(protocol: number, label: number): ReturnType<typeof trackedConnectionsOf> {
   for (const each of trackedConnectionsOf(protocol, label))
-    yield each.hasLabel ? each : { ...each, isOffloaded: true };
+    yield each.hasLabel && each.destination.port !== offloadedAgain ? each : { ...each, isOffloaded: true };
 }
 
 const cutPorts = (): Set<number> =>
@@ -60,6 +63,11 @@ describe('the host firewall beside a flowtable', () => {
     await offloaded.repair();
     assert.deepEqual([cutPorts(), await offloaded.differences()], [new Set([2, 3, 4]), []]);
     assert.match(nft('list chain inet weir-firewall forward'), /ct label .*113.* drop/);
+    setList('world:1, world:2');
+    offloadedAgain = 2;
+    assert.deepEqual(await offloaded.differences(), []);
+    await offloaded.repair();
+    assert.deepEqual(cutPorts(), new Set([3, 4]));
     await firewall.setMode('audit');
     await offloaded.repair();
     assert.deepEqual(cutPorts(), new Set());
