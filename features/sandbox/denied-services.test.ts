@@ -7,8 +7,9 @@ import { labelRules } from './host.test-support.ts';
 
 const ON_SHOP = 'weir:network=shop';
 const IN_STACK = 'container:com.docker.stack.namespace=shop';
+const IN_PROJECT = 'container:com.docker.compose.project=front';
 const CONTAINERS = [
-  ['shop-web-1', '10.0.0.2', 'container:com.docker.compose.service=web'],
+  ['shop-web-1', '10.0.0.2', 'container:com.docker.compose.service=web', IN_PROJECT],
   ['shop_api.1.x', '10.0.0.3', 'container:com.docker.swarm.service.name=shop_api', IN_STACK],
   ['pg', '10.0.0.5', 'container:role=data'],
 ].map(([containerName, ipv4, ...labels]) => ({ containerName, ipv4, labels: [...labels, ON_SHOP] }));
@@ -19,7 +20,10 @@ function service(name: string, port: number, backends: [string, number][], more 
   return { name, port, protocol: 'tcp', network: 'shop', addresses: [], backends: all, ...more };
 }
 
+const IN_US = { cluster: 'us', container: 'cache-1', address: '10.1.0.2', port: 8080, isUsed: false };
+
 const SERVICES = [
+  service('store', 80, [['10.0.0.5', 80]], { peers: [IN_US] }),
   service('db', 5432, [['2001:db8::7', 6432]], { addresses: ['10.0.0.9', 'fd00::9'] }),
   service('web', 80, [['10.0.0.2', 3000]]),
   service('api', 80, [['10.0.0.3', 80]]),
@@ -38,11 +42,18 @@ function sourcesWith(...clients: object[]): ServiceSources {
     floating: ['192.168.1.99'],
     nodes: [{ address: '192.168.1.11' }],
   };
-  const context = { mode: 'default', groupOf: (network: string) => GROUPS[network] ?? 0 };
+  const context = {
+    mode: 'default',
+    groupOf: (network: string) => GROUPS[network] ?? 0,
+    isMesh: (network: string) => network === 'shop',
+    cluster: () => 'eu',
+  };
+  const labels = ['container:com.docker.compose.service=cache', 'weir:cluster=us', ON_SHOP];
   return sketchOf<ServiceSources>({
     services: { list: () => SERVICES },
     endpoints: { list: () => [...CONTAINERS, ...clients] },
     containers: { others: new Map([['b/10.0.1.5', { name: 'replica', labels: [ON_SHOP] }]]) },
+    mesh: { current: { view: { containers: new Map([[IN_US.address, { labels }]]) } } },
     datapath: { ipcache: { sources }, enforcement: { context } },
     policyLabels: labelRules().policyLabels,
   } as never);
@@ -89,6 +100,28 @@ test('the name of a service counts in its network group, and its address everywh
   assert.equal(hintFor('db', 'other'), undefined);
   assert.equal(hintFor('db', 'beside'), 'write [2001:db8::7]:6432');
   assert.equal(hintFor('10.0.0.9', 'other'), 'write [2001:db8::7]:6432');
+});
+
+test('a network that is not known yet counts as one on which each name resolves', () => {
+  assert.equal(hintFor('web:80', 'new'), 'write web:3000');
+  assert.equal(hintFor('web:80, web:3000', 'new'), undefined);
+});
+
+test('a backend that stands by in another cluster must be denied too', () => {
+  for (const useless of ['cache:80', '10.1.0.2', 'cache@asia'])
+    assert.equal(hintFor(`store, pg, ${useless}`), 'write cache@us:8080', useless);
+  for (const entry of ['cache@us:8080', 'cache', 'cache-1', 'weir:cluster=us'])
+    assert.equal(hintFor(`store, pg, ${entry}`), undefined, entry);
+  assert.equal(hintFor('store, pg', 'beside'), undefined, 'only mesh networks reach other clusters');
+});
+
+test('the name of a service with a cluster or project means the backends there', () => {
+  assert.equal(hintFor('store@US'), 'write cache@us:8080');
+  assert.equal(hintFor('store@eu:80'), 'write pg:80');
+  assert.equal(hintFor('store@*, pg'), 'write cache@us:8080');
+  assert.equal(hintFor('web@front:80'), 'write web:3000');
+  for (const denials of ['store@us, cache@us', 'store@eu, pg', 'store@asia', 'web@front', 'web@back:80'])
+    assert.equal(hintFor(denials), undefined, denials);
 });
 
 test('a denial that covers the backends in any way, or is for another port, is in order', () => {

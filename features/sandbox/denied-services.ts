@@ -4,9 +4,10 @@
  * server, to containers with other names, or to another port. Nor does the service's address.
  *
  * A trace decides whether a backend is open: it goes there from a client that may reach everything but the entries.
+ * Backends in other clusters count also while they stand by, since the service can fail over to them at any time.
  */
 import { parseCidr, tryAddress, UserError } from '../../base/core/index.ts';
-import { NAME_LABEL, networkLabel } from '../../base/identity/index.ts';
+import { CLUSTER_LABEL, labelledCluster, NAME_LABEL, networkLabel } from '../../base/identity/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import type { EndpointView, PolicyLabels } from '../../network/endpoint/index.ts';
 import type { ServiceView } from '../../network/service/index.ts';
@@ -14,6 +15,7 @@ import {
   compile,
   DENY_KEY,
   DENY_LABEL,
+  PROJECT_LABEL,
   type Rule,
   SERVICE_LABELS,
   splitItem,
@@ -23,12 +25,14 @@ import {
   validItem,
 } from '../../policy/index.ts';
 import type { ClusterContainers } from '../multi-host/index.ts';
+import type { MeshTraceSources } from '../trace/index.ts';
 
 export interface ServiceSources {
   services: { list(): ServiceView[] };
   endpoints: { list(): readonly EndpointView[] };
   /** Undefined on a single host. */
   containers: Pick<ClusterContainers, 'others'> | undefined;
+  mesh: MeshTraceSources['mesh'];
   datapath: Pick<Datapath, 'enforcement' | 'ipcache'>;
   policyLabels: PolicyLabels;
 }
@@ -45,6 +49,10 @@ interface Peer {
   /** What an entry should call it. */
   name: string;
   labels: readonly string[];
+}
+
+interface Backend extends Peer {
+  port: number;
 }
 
 type Port = Parameters<typeof trace>[1]['dports'][number];
@@ -82,16 +90,21 @@ function findOpenService(
   client: Client,
 ): { problem: string; hint: string } | undefined {
   const { context } = sources.datapath.enforcement;
-  const entries = splitItems(client.denials).flatMap((entry) =>
-    validItem(entry) === undefined ? [] : { entry, peer: peerOf(entry) },
-  );
+  const entries = splitItems(client.denials).flatMap((entry) => {
+    if (validItem(entry) === undefined) return [];
+    const [peer = '', place = '*'] = peerOf(entry).split('@');
+    return { entry, peer, place };
+  });
   for (const service of services) {
+    // A network that is not known yet, as at the first `weir run`, may come to lie in the group of any service.
+    const network = context.groupOf(client.network) === 0 ? service.network : client.network;
     // The name of a service resolves on all networks of its group.
-    const isVisible = context.groupOf(service.network) === context.groupOf(client.network);
+    const isVisible = context.groupOf(service.network) === context.groupOf(network);
     const names = [...(isVisible ? [service.name] : []), ...service.addresses];
-    for (const { entry } of entries.filter(({ peer }) => names.includes(peer))) {
+    for (const { entry, place } of entries.filter(({ peer }) => names.includes(peer))) {
       const port = portMeantBy(entry, service);
-      const open = port && findOpenBackend(sources, client, service, port);
+      const backends = backendsIn(sources, service, place);
+      const open = port && findOpenBackend(sources, { ...client, network }, backends, port);
       if (open !== undefined)
         return {
           problem: `${JSON.stringify(entry)} does not deny the service ${service.name}, because rules apply to its backends`,
@@ -117,19 +130,38 @@ function portMeantBy(entry: string, { port, protocol }: ServiceView): Port | und
   return written.toLowerCase() === protocol && first <= port && port <= last ? meant : undefined;
 }
 
+/** Returns the backends of a service in a cluster or Compose project, or all for `*`. `place` follows an entry's `@`. */
+function backendsIn(
+  sources: ServiceSources,
+  { backends, peers = [] }: ServiceView,
+  place: string,
+): Backend[] {
+  const own = backends.map(({ address, port }) => ({ ...peerAt(sources, address), port }));
+  const others = peers.map(({ address, port, cluster, container }) => {
+    const labels = sources.mesh.current?.view.containers.get(address)?.labels;
+    const peer = containerPeer({ name: container, labels: labels ?? [`${CLUSTER_LABEL}=${cluster}`] });
+    return { ...peer, name: `${peer.name}@${cluster}`, port };
+  });
+  const ownCluster = sources.datapath.enforcement.context.cluster?.();
+  return [...own, ...others].filter(
+    ({ labels }) =>
+      ['*', labelledCluster(labels) ?? ownCluster].includes(place.toLowerCase()) ||
+      valueOf(labels, PROJECT_LABEL) === place,
+  );
+}
+
 /** Returns the entry for the first backend that the client still reaches through this port of the service. */
 function findOpenBackend(
   sources: ServiceSources,
   { denials, network, stack }: Client,
-  service: ServiceView,
+  backends: readonly Backend[],
   meant: Port,
 ): string | undefined {
   const source = [`${DENY_LABEL}=${denials}`, ...stack, networkLabel(network)];
   const denying = sources.policyLabels.rulesOf(source).filter(({ egressDeny }) => egressDeny !== undefined);
   const policy = compile([ALLOW_ALL, ...denying]);
-  const keepsPort = service.protocol === 'any';
-  for (const { address, port } of service.backends) {
-    const { name, labels } = peerAt(sources, address);
+  for (const { name, labels, port } of backends) {
+    const keepsPort = port === 0; // as a service of Swarm does
     const dports = [keepsPort ? meant : { ...meant, port }];
     const query = { source, destination: labels, dports, side: 'egress' } as const;
     if (trace(policy, query, sources.datapath.enforcement.context).verdict !== 'denied')

@@ -37,6 +37,7 @@ import { monitorSubsystem } from '../../observe/feature.ts';
 import { deadlinesSubsystem } from '../deadlines/feature.ts';
 import { loopbackProxySubsystem } from '../l7/feature.ts';
 import { loopbackSlot } from '../l7/index.ts';
+import { meshSubsystem } from '../mesh/feature.ts';
 import { refusedEvent, relayedEvent } from '../names/index.ts';
 import { authoritySubsystem } from '../secrets/feature.ts';
 import { TRACE_NEEDS } from '../trace/feature.ts';
@@ -99,6 +100,7 @@ export const allowsSubsystem = defineSubsystem({
     monitorSubsystem,
     allowTableSubsystem,
     deadlinesSubsystem,
+    meshSubsystem,
   ],
   open: (inputs) => {
     const isProtected = (id: string): boolean => {

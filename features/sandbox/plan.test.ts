@@ -44,7 +44,7 @@ function plan(spec: api.SandboxSpec, sources: Partial<Sources> = {}): Promise<ap
   return planSandbox(
     {
       ...{ ...labelRules(), config: CONFIG, datapath: datapathWith(false) },
-      ...{ endpoints: { list: () => [] }, containers: undefined },
+      ...{ endpoints: { list: () => [] }, containers: undefined, mesh: { current: undefined } },
       secrets: { require: (name) => SECRETS.find((secret) => secret.name === name)! },
       networks: { list: () => [{ id: 'n1', name: 'own' }] },
       services: { list: () => [] },
