@@ -99,9 +99,10 @@ test('the hints stay right after more lists than are kept', () => {
 });
 
 test('another protocol on the port of a denied request gets that entry, also for another server', () => {
-  const origins = ['weir:egress-deny=c.io:9443, a.io:8443 PUT /.*, .a.io:9443 PUT /.*'];
+  const origins = ['weir:egress-deny=c.io:9443, host:7002 DELETE, a.io:8443 PUT /.*, .a.io:9443 PUT /.*'];
   const hintAt = (port: number, method = '') =>
     denialHint(origins, { names: ['b.io'], labels: [], port, request: { method, path: '' } });
   assert.match(hintAt(9443) ?? '', /^".a.io:9443 PUT .* only plain HTTP.*deny all of .a.io:9443 instead/);
+  assert.match(hintAt(7002) ?? '', /only plain HTTP, at this host/);
   assert.deepEqual([hintAt(9443, 'GET'), hintAt(9444), hintAt(8443)], [undefined, undefined, undefined]);
 });

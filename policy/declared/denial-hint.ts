@@ -58,7 +58,8 @@ function deniedRequestHint(labels: readonly string[], { port = 0 }: Denial): str
     return rule?.rules !== undefined && sharesTcpPort(rule.ports, [{ port: String(port), protocol: 'TCP' }]);
   });
   if (item === undefined) return undefined;
-  const message = `with this denial, port ${port} accepts only plain HTTP, at all servers`;
+  const where = validItem(item)?.entity === 'host' ? 'at this host' : 'at all servers';
+  const message = `with this denial, port ${port} accepts only plain HTTP, ${where}`;
   return mistakeText(item, { message, hint: `deny all of ${splitRequest(item)[0]} instead` });
 }
 
