@@ -13,6 +13,10 @@ const CONTAINERS = [
   ['shop_api.1.x', '10.0.0.3', 'container:com.docker.swarm.service.name=shop_api', IN_STACK],
   ['pg', '10.0.0.5', 'container:role=data'],
 ].map(([containerName, ipv4, ...labels]) => ({ containerName, ipv4, labels: [...labels, ON_SHOP] }));
+const ON_OTHER = [
+  { containerName: 'redis', ipv4: '10.0.2.2', labels: ['weir:network=other'] },
+  { containerName: 'proxy', ipv4: '10.0.2.3', labels: ['weir:network=other'] },
+];
 const GROUPS: Record<string, number> = { shop: 1, beside: 1, other: 2 };
 
 function service(name: string, port: number, backends: [string, number][], more = {}) {
@@ -34,6 +38,21 @@ const SERVICES = [
   service('fixed', 5432, [['10.0.0.5', 5432]]),
   service('far', 5432, [['10.0.1.5', 5432]]),
   service('empty', 80, []),
+  service('git', 2222, [
+    ['10.0.0.2', 81],
+    ['10.0.0.5', 81],
+    ['10.0.0.5', 81],
+  ]),
+  service('git', 9418, [['10.0.0.5', 82]]),
+  service(
+    'many',
+    80,
+    Array.from({ length: 12 }, (_, at) => [`192.0.2.${at}`, 80]),
+  ),
+  service('pg', 80, [['10.0.0.2', 3000]]),
+  service('proxy', 80, [['10.0.0.2', 3000]]),
+  service('signals', 3868, [['10.0.0.5', 3868]], { protocol: 'sctp' }),
+  service('sessions', 6379, [['10.0.2.2', 6379]], { network: 'other', addresses: ['10.0.2.9'] }),
 ];
 
 function sourcesWith(...clients: object[]): ServiceSources {
@@ -51,7 +70,7 @@ function sourcesWith(...clients: object[]): ServiceSources {
   const labels = ['container:com.docker.compose.service=cache', 'weir:cluster=us', ON_SHOP];
   return sketchOf<ServiceSources>({
     services: { list: () => SERVICES },
-    endpoints: { list: () => [...CONTAINERS, ...clients] },
+    endpoints: { list: () => [...CONTAINERS, ...ON_OTHER, ...clients] },
     containers: { others: new Map([['b/10.0.1.5', { name: 'replica', labels: [ON_SHOP] }]]) },
     mesh: { current: { view: { containers: new Map([[IN_US.address, { labels }]]) } } },
     datapath: { ipcache: { sources }, enforcement: { context } },
@@ -78,9 +97,9 @@ test("a denial of a service's name or address that misses a backend gets that ba
     '[fd00:0::9]:5432',
     'db, [2001:db8::7]:6432/udp',
   ])
-    assert.equal(hintFor(`a.example, ${entry}`), 'write [2001:db8::7]:6432', entry);
-  for (const denials of ['web:80', 'web:80, 10.0.0.2:3000']) assert.equal(hintFor(denials), 'write web:3000');
-  assert.equal(hintFor('10.0.0.8:80'), 'write shop_api in place of the address');
+    assert.equal(hintFor(`a.example, ${entry}`), 'add [2001:db8::7]:6432', entry);
+  for (const denials of ['web:80', 'web:80, 10.0.0.2:3000']) assert.equal(hintFor(denials), 'add web:3000');
+  assert.equal(hintFor('10.0.0.8:80'), 'add shop_api:80');
 });
 
 for (const [name, useless, entry] of [
@@ -92,42 +111,70 @@ for (const [name, useless, entry] of [
   ['api', 'api:80', 'shop_api:80'],
 ])
   test(`the service ${name} is denied by ${entry}, and not by ${useless}`, () => {
-    assert.equal(hintFor(`${name}, ${useless}`), `write ${entry}`);
+    assert.equal(hintFor(`${name}, ${useless}`), `add ${entry}`);
     assert.equal(hintFor(`${name}, ${entry}`), undefined);
   });
 
 test('the name of a service counts in its network group, and its address everywhere', () => {
-  assert.equal(hintFor('db', 'other'), undefined);
-  assert.equal(hintFor('db', 'beside'), 'write [2001:db8::7]:6432');
-  assert.equal(hintFor('10.0.0.9', 'other'), 'write [2001:db8::7]:6432');
-});
-
-test('a network that is not known yet counts as one on which each name resolves', () => {
-  assert.equal(hintFor('web:80', 'new'), 'write web:3000');
-  assert.equal(hintFor('web:80, web:3000', 'new'), undefined);
+  for (const network of ['other', 'not-yet-created']) assert.equal(hintFor('db', network), undefined);
+  assert.equal(hintFor('db', 'beside'), 'add [2001:db8::7]:6432');
+  assert.equal(hintFor('10.0.0.9', 'other'), 'add [2001:db8::7]:6432');
 });
 
 test('a backend that stands by in another cluster must be denied too', () => {
   for (const useless of ['cache:80', '10.1.0.2', 'cache@asia'])
-    assert.equal(hintFor(`store, pg, ${useless}`), 'write cache@us:8080', useless);
+    assert.equal(hintFor(`store, pg, ${useless}`), 'add cache@us:8080', useless);
   for (const entry of ['cache@us:8080', 'cache', 'cache-1', 'weir:cluster=us'])
     assert.equal(hintFor(`store, pg, ${entry}`), undefined, entry);
-  assert.equal(hintFor('store, pg', 'beside'), undefined, 'only mesh networks reach other clusters');
+  assert.doesNotMatch(hintFor('store', 'beside') ?? '', /cache/, 'only mesh networks reach other clusters');
 });
 
 test('the name of a service with a cluster or project means the backends there', () => {
-  assert.equal(hintFor('store@US'), 'write cache@us:8080');
-  assert.equal(hintFor('store@eu:80'), 'write pg:80');
-  assert.equal(hintFor('store@*, pg'), 'write cache@us:8080');
-  assert.equal(hintFor('web@front:80'), 'write web:3000');
+  for (const entry of ['store@US', 'weir:cluster=us+store', 'weir:network=shop+store@us'])
+    assert.equal(hintFor(entry), 'add cache@us:8080', entry);
+  assert.equal(hintFor('store@eu:80'), 'add pg:80');
+  assert.equal(hintFor('store@*, pg'), 'add cache@us:8080');
+  assert.equal(hintFor('web@front:80'), 'add web:3000');
   for (const denials of ['store@us, cache@us', 'store@eu, pg', 'store@asia', 'web@front', 'web@back:80'])
     assert.equal(hintFor(denials), undefined, denials);
 });
 
+test('the hint names each open backend once, and counts those past the tenth', () => {
+  assert.equal(hintFor('git'), 'add web:81, pg:81, pg:82');
+  assert.equal(hintFor('store:80'), 'add pg:80, cache@us:8080');
+  assert.match(hintFor('many') ?? '', /^add 192.0.2.0:80, .*, 192.0.2.9:80 and 2 more/);
+});
+
+test("the name of a service with a backend's port means that backend", () => {
+  assert.equal(hintFor('git:82'), 'add pg:82');
+  assert.equal(hintFor('git:83'), undefined);
+});
+
+test('a service without backends is refused for a sandbox, and leaves the status as it is', () => {
+  for (const entry of ['empty', 'empty:80']) assert.match(hintFor(entry) ?? '', /^start one first/);
+  assert.equal(hintFor('empty:81'), undefined);
+  const job = { containerName: 'job', network: 'shop', labels: ['weir:egress-deny=empty'] };
+  assert.equal(deniedServiceWarning(sourcesWith(job)), undefined);
+});
+
+test("a container on the client's network owns its name, although a service has the same", () => {
+  assert.equal(hintFor('pg:80'), undefined);
+  assert.equal(hintFor('proxy:80'), 'add web:3000');
+});
+
+for (const [name, entry] of [
+  ['signals', 'pg:3868/sctp'],
+  ['10.0.2.9', 'weir:network=other+redis@*:6379'],
+] as const)
+  test(`the hint ${entry} is enough for the service ${name}`, () => {
+    assert.equal(hintFor(name), `add ${entry}`);
+    assert.equal(hintFor(`${name}, ${entry}`), undefined);
+  });
+
 test('a denial that covers the backends in any way, or is for another port, is in order', () => {
   const ofPorts = ['db:5431', 'db:5433', 'db:5432/udp', 'web:3000', 'web:80, shop-web-1:3000'];
   const wider = ['db, [2001:db8::]/32', 'db, world', 'fixed, role=data', 'neighbour, remote-node'];
-  for (const denials of ['', 'web', 'empty', 'shop_api', 'shop_api:80', ...ofPorts, ...wider])
+  for (const denials of ['', 'web', 'shop_api', 'shop_api:80', ...ofPorts, ...wider])
     assert.equal(hintFor(denials), undefined, denials);
 });
 
@@ -136,6 +183,16 @@ test("the status names a container whose label misses a backend, and knows the s
     deniedServiceWarning(
       sourcesWith({ containerName: 'job', network: 'shop', labels: ['weir:egress-deny=api', ...labels] }),
     );
-  assert.match(warningFor() ?? '', /of job: "api" does not deny the service api.*write shop_api:80/);
+  assert.match(warningFor() ?? '', /of job: "api" does not deny the service api.*add shop_api:80/);
   assert.equal(warningFor(IN_STACK), undefined);
+});
+
+test('the status judges a container with all of its networks', () => {
+  const labels = ['weir:egress-deny=10.0.2.9, redis'];
+  const warningOn = (...networks: string[]) =>
+    deniedServiceWarning(
+      sourcesWith(...networks.map((network) => ({ containerName: 'job', network, labels }))),
+    );
+  assert.match(warningOn('shop') ?? '', /does not deny the service sessions/);
+  assert.equal(warningOn('shop', 'other'), undefined);
 });

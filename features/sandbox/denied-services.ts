@@ -4,12 +4,11 @@
  * server, to containers with other names, or to another port. Nor does the service's address.
  *
  * A trace decides whether a backend is open: it goes there from a client that may reach everything but the entries.
- * Backends in other clusters count also while they stand by, since the service can fail over to them at any time.
+ * The hint says to add the open backends. The entry for the service then stays, and later backends are checked too.
  */
-import { parseCidr, tryAddress, UserError } from '../../base/core/index.ts';
-import { CLUSTER_LABEL, labelledCluster, NAME_LABEL, networkLabel } from '../../base/identity/index.ts';
-import type { Datapath } from '../../network/datapath/index.ts';
-import type { EndpointView, PolicyLabels } from '../../network/endpoint/index.ts';
+import { tryAddress, UserError } from '../../base/core/index.ts';
+import { CLUSTER_LABEL, labelledCluster, networkLabel } from '../../base/identity/index.ts';
+import type { PolicyLabels } from '../../network/endpoint/index.ts';
 import type { ServiceView } from '../../network/service/index.ts';
 import {
   compile,
@@ -17,52 +16,73 @@ import {
   DENY_LABEL,
   PROJECT_LABEL,
   type Rule,
-  SERVICE_LABELS,
   splitItem,
   splitItems,
   STACK_LABEL,
   trace,
   validItem,
 } from '../../policy/index.ts';
-import type { ClusterContainers } from '../multi-host/index.ts';
-import type { MeshTraceSources } from '../trace/index.ts';
+import {
+  type Backend,
+  backendsOf,
+  type BackendSources,
+  containersOn,
+  hasName,
+  type Peer,
+  peerText,
+  valueOf,
+} from './service-backends.ts';
 
-export interface ServiceSources {
+export interface ServiceSources extends BackendSources {
   services: { list(): ServiceView[] };
-  endpoints: { list(): readonly EndpointView[] };
-  /** Undefined on a single host. */
-  containers: Pick<ClusterContainers, 'others'> | undefined;
-  mesh: MeshTraceSources['mesh'];
-  datapath: Pick<Datapath, 'enforcement' | 'ipcache'>;
   policyLabels: PolicyLabels;
 }
 
 interface Client {
   denials: string;
-  network: string;
+  networks: string[];
   /** The label of its Swarm stack, if it has one. Its entries can leave the stack's name out. */
   stack: string[];
 }
 
-/** What is at the address of a backend. */
-interface Peer {
-  /** What an entry should call it. */
+interface Entry {
+  text: string;
+  /** The name or address in its peer. */
   name: string;
-  labels: readonly string[];
+  /** The clusters or Compose projects to which it is limited, as `us` in `api@us`. */
+  places: string[];
+  /** Its port or range of ports, as it is written. */
+  ports: string | undefined;
+  protocol: string | undefined;
 }
 
-interface Backend extends Peer {
-  port: number;
+/** An entry that names a port of a service. */
+interface Mention {
+  entry: Entry;
+  service: ServiceView;
+  client: Client;
+  /** The backends that the entry means. */
+  backends: Backend[];
 }
 
-type Port = Parameters<typeof trace>[1]['dports'][number];
+type Protocol = Parameters<typeof trace>[1]['dports'][number]['protocol'];
 
 const ALLOW_ALL: Rule = { labels: [], endpointSelector: {}, egress: [{ toEntities: ['all'] }] };
+/** The number of backends that a hint names. Further ones are only counted. */
+const MAX_NAMED = 10;
 
-/** Throws UserError POLICY_LABEL_INVALID if the entries of `--deny` have such an entry. */
+/**
+ * Throws UserError POLICY_LABEL_INVALID if the entries of `--deny` have such an entry. It also refuses one for a service
+ * without backends, which cannot be checked, and could be open as soon as one starts.
+ */
 export function checkDeniedServices(sources: ServiceSources, denials: string, network: string): void {
   if (denials === 'none') return;
-  const open = findOpenService(sources, sources.services.list(), { denials, network, stack: [] });
+  const mentions = findMentions(sources, sources.services.list(), {
+    denials,
+    networks: [network],
+    stack: [],
+  });
+  const open = findOpenService(sources, mentions) ?? findEmptyService(mentions);
   if (open !== undefined)
     throw new UserError('POLICY_LABEL_INVALID', `--deny ${open.problem}`, { hint: open.hint });
 }
@@ -70,127 +90,124 @@ export function checkDeniedServices(sources: ServiceSources, denials: string, ne
 /** Returns a warning for `weir status` about the first container whose label has such an entry. */
 export function deniedServiceWarning(sources: ServiceSources): string | undefined {
   let services: ServiceView[] | undefined;
-  for (const { containerName, network, labels } of sources.endpoints.list()) {
+  const endpoints = sources.endpoints.list();
+  for (const { containerName, labels } of endpoints) {
     const denials = valueOf(labels, DENY_LABEL);
     if (denials === undefined) continue;
     const stack = labels.filter((label) => label.startsWith(`${STACK_LABEL}=`));
-    const open = findOpenService(sources, (services ??= sources.services.list()), {
-      denials,
-      network,
-      stack,
-    });
+    const networks = endpoints.flatMap((each) => (each.containerName === containerName ? each.network : []));
+    services ??= sources.services.list();
+    const open = findOpenService(sources, findMentions(sources, services, { denials, networks, stack }));
     if (open !== undefined) return `label ${DENY_KEY} of ${containerName}: ${open.problem} (${open.hint})`;
   }
   return undefined;
 }
 
-function findOpenService(
-  sources: ServiceSources,
-  services: readonly ServiceView[],
-  client: Client,
-): { problem: string; hint: string } | undefined {
-  const { context } = sources.datapath.enforcement;
-  const entries = splitItems(client.denials).flatMap((entry) => {
-    if (validItem(entry) === undefined) return [];
-    const [peer = '', place = '*'] = peerOf(entry).split('@');
-    return { entry, peer, place };
-  });
-  for (const service of services) {
-    // A network that is not known yet, as at the first `weir run`, may come to lie in the group of any service.
-    const network = context.groupOf(client.network) === 0 ? service.network : client.network;
-    // The name of a service resolves on all networks of its group.
-    const isVisible = context.groupOf(service.network) === context.groupOf(network);
-    const names = [...(isVisible ? [service.name] : []), ...service.addresses];
-    for (const { entry, place } of entries.filter(({ peer }) => names.includes(peer))) {
-      const port = portMeantBy(entry, service);
-      const backends = backendsIn(sources, service, place);
-      const open = port && findOpenBackend(sources, { ...client, network }, backends, port);
-      if (open !== undefined)
-        return {
-          problem: `${JSON.stringify(entry)} does not deny the service ${service.name}, because rules apply to its backends`,
-          hint: `write ${open}`,
-        };
+interface Finding {
+  problem: string;
+  hint: string;
+}
+
+function findOpenService(sources: ServiceSources, mentions: readonly Mention[]): Finding | undefined {
+  const open = mentions.map((mention) => ({ ...mention, missing: missingEntries(sources, mention) }));
+  const first = open.find(({ missing }) => missing.length > 0);
+  if (first === undefined) return undefined;
+  // A service has a view for each port, and a backend for each address.
+  const all = [...new Set(open.flatMap(({ entry, missing }) => (entry === first.entry ? missing : [])))];
+  const more =
+    all.length > MAX_NAMED ? ` and ${all.length - MAX_NAMED} more, or a label that they share` : '';
+  return {
+    problem: `${JSON.stringify(first.entry.text)} does not deny the service ${first.service.name}, because rules apply to its backends`,
+    hint: `add ${all.slice(0, MAX_NAMED).join(', ')}${more}`,
+  };
+}
+
+function findEmptyService(mentions: readonly Mention[]): Finding | undefined {
+  const empty = mentions.find(({ service }) => isEmpty(service));
+  return (
+    empty && {
+      problem: `${JSON.stringify(empty.entry.text)} cannot be checked: rules apply to backends, and the service ${empty.service.name} has none now`,
+      hint: 'start one first, or write a label of the backends instead, such as com.docker.compose.service=NAME',
     }
-  }
-  return undefined;
-}
-
-/** Returns the peer of an entry. A single address is returned in its usual form. */
-function peerOf(entry: string): string {
-  const { peer } = splitItem(entry);
-  return tryAddress(peer.replace(/^\[|\]|\/(32|128)\]?$/g, '')) ?? peer;
-}
-
-/** Returns the port of the service that an entry has, if it has one. A service of Swarm has all ports. */
-function portMeantBy(entry: string, { port, protocol }: ServiceView): Port | undefined {
-  const { port: range = '1-65535', protocol: written = protocol.replace('any', 'tcp') } = splitItem(entry);
-  const [first = 0, last = first] = range.split('-').map(Number);
-  const meant = { port, protocol: written.toUpperCase() as Port['protocol'] };
-  if (protocol === 'any') return { ...meant, port: first };
-  return written.toLowerCase() === protocol && first <= port && port <= last ? meant : undefined;
-}
-
-/** Returns the backends of a service in a cluster or Compose project, or all for `*`. `place` follows an entry's `@`. */
-function backendsIn(
-  sources: ServiceSources,
-  { backends, peers = [] }: ServiceView,
-  place: string,
-): Backend[] {
-  const own = backends.map(({ address, port }) => ({ ...peerAt(sources, address), port }));
-  const others = peers.map(({ address, port, cluster, container }) => {
-    const labels = sources.mesh.current?.view.containers.get(address)?.labels;
-    const peer = containerPeer({ name: container, labels: labels ?? [`${CLUSTER_LABEL}=${cluster}`] });
-    return { ...peer, name: `${peer.name}@${cluster}`, port };
-  });
-  const ownCluster = sources.datapath.enforcement.context.cluster?.();
-  return [...own, ...others].filter(
-    ({ labels }) =>
-      ['*', labelledCluster(labels) ?? ownCluster].includes(place.toLowerCase()) ||
-      valueOf(labels, PROJECT_LABEL) === place,
   );
 }
 
-/** Returns the entry for the first backend that the client still reaches through this port of the service. */
-function findOpenBackend(
-  sources: ServiceSources,
-  { denials, network, stack }: Client,
-  backends: readonly Backend[],
-  meant: Port,
-): string | undefined {
-  const source = [`${DENY_LABEL}=${denials}`, ...stack, networkLabel(network)];
+function isEmpty({ backends, peers = [] }: ServiceView): boolean {
+  return backends.length + peers.length === 0;
+}
+
+function findMentions(sources: ServiceSources, services: readonly ServiceView[], client: Client): Mention[] {
+  const { context } = sources.datapath.enforcement;
+  const entries = splitItems(client.denials).flatMap((text) => (validItem(text) ? parseEntry(text) : []));
+  const groups = client.networks.map((network) => context.groupOf(network));
+  return services.flatMap((service) => {
+    // The name of a service resolves on all networks of its group.
+    const isVisible = groups.includes(context.groupOf(service.network));
+    const names = [...(isVisible ? [service.name] : []), ...service.addresses];
+    return entries
+      .filter((entry) => names.includes(entry.name) && hasProtocol(entry, service))
+      .flatMap((entry) => mentionOf(sources, { entry, service, client }) ?? []);
+  });
+}
+
+/** Returns undefined if the entry is for other ports, or for a container that only has the name of the service. */
+function mentionOf(sources: ServiceSources, found: Omit<Mention, 'backends'>): Mention | undefined {
+  const { entry, service, client } = found;
+  const ownCluster = sources.datapath.enforcement.context.cluster?.();
+  const isInPlace = ({ labels }: Peer): boolean =>
+    entry.places.every(
+      (place) =>
+        place.toLowerCase() === (labelledCluster(labels) ?? ownCluster) ||
+        place === valueOf(labels, PROJECT_LABEL),
+    );
+  const isNamed = (peer: Peer): boolean => isInPlace(peer) && hasName(peer, entry.name);
+  const all = backendsOf(sources, service).filter(isInPlace);
+  if (!all.some(isNamed) && containersOn(sources, client.networks).some(isNamed)) return undefined;
+  // Rules need the backend's port, so users write that one too.
+  const [first, last] = rangeOf(entry);
+  const hasPort = (port: number): boolean => port === 0 || (first <= port && port <= last);
+  const backends = all.filter(({ port }) => hasPort(service.port) || hasPort(port));
+  return backends.length > 0 || hasPort(service.port) ? { ...found, backends } : undefined;
+}
+
+/** Splits a valid entry. A single address gets its usual form. */
+function parseEntry(text: string): Entry {
+  const { peer, port: ports, protocol } = splitItem(text);
+  const parts = peer.split('+');
+  const [name = '', place = '*'] = parts.pop()?.split('@') ?? [];
+  return {
+    text,
+    name: tryAddress(name.replace(/^\[|\]|\/(32|128)\]?$/g, '')) ?? name,
+    places: [place, valueOf(parts, CLUSTER_LABEL) ?? '*'].filter((each) => each !== '*'),
+    ports,
+    protocol: protocol?.toLowerCase(),
+  };
+}
+
+function rangeOf({ ports = '1-65535' }: Entry): [first: number, last: number] {
+  const [first = 0, last = first] = ports.split('-').map(Number);
+  return [first, last];
+}
+
+function hasProtocol({ protocol }: Entry, service: ServiceView): boolean {
+  return protocol === undefined || [protocol, 'any'].includes(service.protocol);
+}
+
+/** Returns an entry for each backend that the client still reaches. */
+function missingEntries(sources: ServiceSources, { entry, service, client, backends }: Mention): string[] {
+  const source = [`${DENY_LABEL}=${client.denials}`, ...client.stack, ...client.networks.map(networkLabel)];
   const denying = sources.policyLabels.rulesOf(source).filter(({ egressDeny }) => egressDeny !== undefined);
   const policy = compile([ALLOW_ALL, ...denying]);
-  for (const { name, labels, port } of backends) {
-    const keepsPort = port === 0; // as a service of Swarm does
-    const dports = [keepsPort ? meant : { ...meant, port }];
-    const query = { source, destination: labels, dports, side: 'egress' } as const;
-    if (trace(policy, query, sources.datapath.enforcement.context).verdict !== 'denied')
-      return keepsPort ? `${name} in place of the address` : `${name}:${port}`;
-  }
-  return undefined;
-}
-
-/** A rule for an address matches neither a container nor this host, so these get their own names and labels. */
-function peerAt({ endpoints, containers, datapath }: ServiceSources, address: string): Peer {
-  const own = endpoints.list().find(({ ipv4, ipv6 }) => address === ipv4 || address === ipv6);
-  if (own !== undefined) return containerPeer({ name: own.containerName, labels: own.labels });
-  for (const [key, other] of containers?.others ?? [])
-    if (key.endsWith(`/${address}`)) return containerPeer(other);
-  const { host, floating, nodes } = datapath.ipcache.sources;
-  if ([...host, ...floating].includes(address)) return { name: 'host', labels: ['reserved:host'] };
-  const ofNode = nodes.some((node) => node.address === address) ? ['reserved:remote-node'] : [];
-  return { name: address.replace(/.*:.*/, '[$&]'), labels: [...ofNode, `cidr:${parseCidr(address).text}`] };
-}
-
-/**
- * Prefers the name of a container's service, which lasts longer than its own. The identity has the container's name only
- * once a rule uses it, so it is added.
- */
-function containerPeer({ name, labels }: Peer): Peer {
-  const [service = name] = SERVICE_LABELS.flatMap((key) => valueOf(labels, key) ?? []);
-  return { name: service, labels: [...labels, `${NAME_LABEL}=${name}`] };
-}
-
-function valueOf(labels: readonly string[], key: string): string | undefined {
-  return labels.find((label) => label.startsWith(`${key}=`))?.slice(key.length + 1);
+  const protocol = service.protocol === 'any' ? (entry.protocol ?? 'tcp') : service.protocol;
+  // An entry without a protocol covers only TCP and UDP.
+  const suffix = protocol === 'sctp' ? '/sctp' : '';
+  return backends.flatMap((backend) => {
+    const dports = [
+      { port: backend.port || rangeOf(entry)[0], protocol: protocol.toUpperCase() as Protocol },
+    ];
+    const query = { source, destination: backend.labels, dports, side: 'egress' } as const;
+    if (trace(policy, query, sources.datapath.enforcement.context).verdict === 'denied') return [];
+    const ports = backend.port || entry.ports;
+    return `${peerText(backend, client.networks)}${ports === undefined ? '' : `:${ports}`}${suffix}`;
+  });
 }

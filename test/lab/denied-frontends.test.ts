@@ -79,17 +79,43 @@ test('a denial of a service that would leave it open is refused, or named in the
     ['--rm', IMAGE, 'true'],
   );
   assert.notEqual(code, 0);
-  assert.match(stderr, /--deny "git:2222" does not deny the service git.*write site:81/);
+  assert.match(stderr, /--deny "git:2222" does not deny the service git.*add site:81/);
   await startClient(host, service);
   assert.match(
     (await host.attemptWeir('status')).stdout,
-    /of client: "[\d.]+" does not deny the service git.*write site:81/,
+    /of client: "[\d.]+" does not deny the service git.*add site:81/,
   );
   await remove(host, 'client');
   await startClient(host, 'git:2222, site:81');
   assert.ok(await isDropped(host, 'client', service, 2222));
   assert.doesNotMatch((await host.attemptWeir('status')).stdout, /does not deny/);
   await remove(host, 'client');
+});
+
+test('the hint for a service names all backends, also on another network, and denies them', async (host) => {
+  await host.docker('network', 'create', ...DRIVERS, 'back');
+  await host.weir('service', 'create', 'pool', '--network', 'back', '--port', '81', '--selector', 'app=pool');
+  const pool = (await host.weirJson<api.Service[]>('service', 'list')).find(({ name }) => name === 'pool')!
+    .frontend.address;
+  const refusal = async (): Promise<string> =>
+    (await runSandbox(host, ['--network', 'shop', '--deny', pool], ['--rm', IMAGE, 'true'])).stderr;
+  assert.match(await refusal(), /cannot be checked.*the service pool has none now/);
+  const backends = [];
+  for (const name of ['one', 'two'])
+    backends.push(await start(host, name, { network: 'back', labels: ['app=pool', 'weir.ingress=all'] }));
+  const added = /\(add (.*)\)/.exec(await refusal())?.[1];
+  assert.equal(added, 'weir:network=back+one@*:81, weir:network=back+two@*:81');
+  await start(host, 'client', {
+    network: 'shop',
+    labels: ['weir.egress=all', `weir.egress-deny=${pool}, ${added}`],
+  });
+  for (const address of backends) {
+    await until('another port passes', () => reaches(host, 'client', address, 80));
+    assert.ok(await isDropped(host, 'client', address, 81));
+  }
+  assert.doesNotMatch((await host.attemptWeir('status')).stdout, /weir.egress-deny/);
+  for (const name of ['client', 'one', 'two']) await remove(host, name);
+  await host.docker('network', 'rm', 'back');
 });
 
 test('the hint for a service with a fixed backend names what is at its address, and denies it', async (host) => {
@@ -108,8 +134,8 @@ test('the hint for a service with a fixed backend names what is at its address, 
       '--backend',
       `${address}:81`,
     );
-  assert.match(await refusal(`fixed, ${site}:81`), /write site:81/);
-  assert.match(await refusal(`native, ${HOST}:81`), /write host:81/);
+  assert.match(await refusal(`fixed, ${site}:81`), /add site:81/);
+  assert.match(await refusal(`native, ${HOST}:81`), /add host:81/);
   assert.doesNotMatch(await refusal('fixed, site:81, native, host:81'), /does not deny/);
   const services = await host.weirJson<api.Service[]>('service', 'list');
   await startClient(host, 'fixed, site:81, native, host:81');

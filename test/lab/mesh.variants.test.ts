@@ -71,7 +71,7 @@ test('a service uses the other cluster only while this one has no backend', asyn
 });
 
 test('a denial of a service that leaves its backend in another cluster open is refused, or named in the status', async () => {
-  const advice = /does not deny the service store.*write api@us:80/;
+  const advice = /does not deny the service store.*add api@us:80/;
   const warns = async () => advice.test((await eu.attemptWeir('status')).stdout);
   await start(eu, 'naive', { network: 'shop', labels: ['weir.egress-deny=store:80'] });
   await until('the entry denies nothing', () => reaches(eu, 'naive', 'store.weir'));
@@ -86,7 +86,13 @@ test('a denial of a service that leaves its backend in another cluster open is r
     assert.notEqual(code, 0);
     assert.match(stderr, advice);
   }
-  await start(eu, 'advised', { network: 'shop', labels: ['weir.egress-deny=store:80, api@us:80'] });
+  await start(eu, 'own', { network: 'shop', labels: [SERVICE] });
+  const both = await runSandbox(eu, ['--network', 'shop', '--deny', 'store:80'], ['--rm', IMAGE, 'true']);
+  assert.match(both.stderr, /add own:80, api@us:80/);
+  await start(eu, 'advised', { network: 'shop', labels: ['weir.egress-deny=store:80, own:80, api@us:80'] });
+  assert.equal(await reaches(eu, 'advised', 'store.weir'), false);
+  await remove(eu, 'own');
+  await until('us stands in', () => reaches(eu, 'web', 'store.weir'));
   await until('another port passes', () => reaches(eu, 'advised', apiAt.ipv4, 81));
   assert.deepEqual([await reaches(eu, 'advised', 'store.weir'), await warns()], [false, false]);
 });
