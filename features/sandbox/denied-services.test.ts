@@ -14,8 +14,12 @@ const CONTAINERS = [
   ['pg', '10.0.0.5', 'container:role=data'],
 ].map(([containerName, ipv4, ...labels]) => ({ containerName, ipv4, labels: [...labels, ON_SHOP] }));
 const ON_OTHER = [
-  { containerName: 'redis', ipv4: '10.0.2.2', labels: ['weir:network=other'] },
-  { containerName: 'proxy', ipv4: '10.0.2.3', labels: ['weir:network=other'] },
+  { containerName: 'redis', network: 'other', ipv4: '10.0.2.2', labels: ['weir:network=other'] },
+  {
+    containerName: 'proxy',
+    ipv4: '10.0.2.3',
+    labels: ['weir:network=other', 'container:com.docker.compose.service=worker'],
+  },
 ];
 const GROUPS: Record<string, number> = { shop: 1, beside: 1, other: 2 };
 
@@ -28,6 +32,9 @@ const IN_US = { cluster: 'us', container: 'cache-1', address: '10.1.0.2', port: 
 
 const SERVICES = [
   service('store', 80, [['10.0.0.5', 80]], { peers: [IN_US] }),
+  service('abroad', 80, [], { peers: [IN_US] }),
+  service('arriving', 80, [], { peers: [{ ...IN_US, address: '10.1.0.3' }] }),
+  service('replica', 80, [['10.0.0.2', 3000]], { peers: [IN_US] }),
   service('db', 5432, [['2001:db8::7', 6432]], { addresses: ['10.0.0.9', 'fd00::9'] }),
   service('web', 80, [['10.0.0.2', 3000]]),
   service('api', 80, [['10.0.0.3', 80]]),
@@ -50,6 +57,7 @@ const SERVICES = [
     Array.from({ length: 12 }, (_, at) => [`192.0.2.${at}`, 80]),
   ),
   service('pg', 80, [['10.0.0.2', 3000]]),
+  service('worker', 80, [['10.0.2.2', 80]], { network: 'other' }),
   service('proxy', 80, [['10.0.0.2', 3000]]),
   service('signals', 3868, [['10.0.0.5', 3868]], { protocol: 'sctp' }),
   service('sessions', 6379, [['10.0.2.2', 6379]], { network: 'other', addresses: ['10.0.2.9'] }),
@@ -91,6 +99,8 @@ test("a denial of a service's name or address that misses a backend gets that ba
   for (const entry of [
     'db',
     'db:5432/tcp',
+    'db:5432/TCP',
+    'db, web:80',
     'db:5000-6000',
     '10.0.0.9',
     '10.0.0.9/32:5432',
@@ -99,7 +109,8 @@ test("a denial of a service's name or address that misses a backend gets that ba
   ])
     assert.equal(hintFor(`a.example, ${entry}`), 'add [2001:db8::7]:6432', entry);
   for (const denials of ['web:80', 'web:80, 10.0.0.2:3000']) assert.equal(hintFor(denials), 'add web:3000');
-  assert.equal(hintFor('10.0.0.8:80'), 'add shop_api:80');
+  for (const denials of ['10.0.0.8:80', '10.0.0.8:80/udp, shop_api:80/tcp'])
+    assert.equal(hintFor(denials), 'add shop_api:80');
 });
 
 for (const [name, useless, entry] of [
@@ -126,6 +137,9 @@ test('a backend that stands by in another cluster must be denied too', () => {
     assert.equal(hintFor(`store, pg, ${useless}`), 'add cache@us:8080', useless);
   for (const entry of ['cache@us:8080', 'cache', 'cache-1', 'weir:cluster=us'])
     assert.equal(hintFor(`store, pg, ${entry}`), undefined, entry);
+  assert.equal(hintFor('abroad, cache'), undefined);
+  assert.equal(hintFor('abroad', 'beside'), undefined);
+  assert.equal(hintFor('arriving'), 'add cache-1@us:8080', 'its record may not have arrived');
   assert.doesNotMatch(hintFor('store', 'beside') ?? '', /cache/, 'only mesh networks reach other clusters');
 });
 
@@ -159,7 +173,10 @@ test('a service without backends is refused for a sandbox, and leaves the status
 
 test("a container on the client's network owns its name, although a service has the same", () => {
   assert.equal(hintFor('pg:80'), undefined);
+  assert.equal(hintFor('replica:80'), undefined);
+  assert.equal(hintFor('replica@us:80'), 'add cache@us:8080');
   assert.equal(hintFor('proxy:80'), 'add web:3000');
+  assert.equal(hintFor('worker:80', 'other'), undefined);
 });
 
 for (const [name, entry] of [
@@ -195,4 +212,9 @@ test('the status judges a container with all of its networks', () => {
     );
   assert.match(warningOn('shop') ?? '', /does not deny the service sessions/);
   assert.equal(warningOn('shop', 'other'), undefined);
+});
+
+test('an invalid label gives no warning of its own', () => {
+  const job = { containerName: 'job', network: 'shop', labels: ['weir:egress-deny=fd00::9'] };
+  assert.equal(deniedServiceWarning(sourcesWith(job)), undefined);
 });
