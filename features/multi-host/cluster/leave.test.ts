@@ -2,7 +2,13 @@ import assert from 'node:assert/strict';
 import { syncBuiltinESMExports } from 'node:module';
 import { test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { KeyedLock, monotonicClock, silentLog, UserError } from '../../../base/core/index.ts';
+import {
+  KeyedLock,
+  monotonicClock,
+  silentLog,
+  type TaskOptions,
+  UserError,
+} from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { until } from '../../../base/core/wait.test-support.ts';
 // past the index: the commands open etcd themselves, so the test replaces the methods of its client.
@@ -10,6 +16,7 @@ import { EtcdMembership } from '../../../base/kvstore/etcd/membership.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
 import { TEMPORARY } from '../../../cluster/index.ts';
 import { ClusterCommands } from './commands.ts';
+import { type CertificateOptions, openCertificates } from './managed.ts';
 import type { Sources } from './sources.ts';
 
 const CLAIMS = ['10.210.0.0/26', '10.210.0.64/26', '10.210.0.128/26', 'block 1'];
@@ -60,6 +67,21 @@ test('a host that cannot withdraw stays and publishes its records again, unless 
   assert.deepEqual([steps.splice(0), managed.isLeaving], [['guard', 'containers', ...resumed], false]);
   await commands.leave({ force: true });
   assert.deepEqual(steps, ['containers', '10.210.0.128/26,block 1', 'nodes', 'leave']);
+});
+
+test('a host that leaves does not take its revoked certificate for an eviction', async ({ mock }) => {
+  const tasks: TaskOptions[] = [];
+  const onEvicted = mock.fn(async () => {});
+  const managed = { wasEvicted: async () => true, isLeaving: true };
+  const store = { isConnected: false, probe: () => Promise.reject(new Error('refused')), watch: () => ({}) };
+  const environment = { supervisor: { start: (task: TaskOptions) => tasks.push(task) } } as never;
+  await openCertificates(environment, { managed, store, onEvicted } as unknown as CertificateOptions).serve();
+  const check = tasks.find(({ name }) => name.includes('evicted'))!.run as () => Promise<void>;
+  await check();
+  assert.equal(onEvicted.mock.callCount(), 0);
+  managed.isLeaving = false;
+  await check();
+  assert.equal(onEvicted.mock.callCount(), 1);
 });
 
 test('a host does not evict itself', async (context) => {

@@ -329,7 +329,8 @@ export function openCertificates(
       () => true,
       () => false,
     );
-    if (!isConnected && (await managed.wasEvicted())) await onEvicted();
+    // A host that is leaving has revoked its certificate itself.
+    if (!isConnected && (await managed.wasEvicted()) && !managed.isLeaving) await onEvicted();
   };
   const tasks = backgroundTasks(supervisor, [
     { name: 'record the certificate of this host', run: record },
