@@ -9,7 +9,7 @@ import { AgentProcess } from './agent-process.ts';
 import { setPolicy } from './api.ts';
 import { ClusterLab, SEGMENTS } from './cluster-lab.ts';
 import { CHECKOUT, type LabHost } from './host.ts';
-import { eventually, lab } from './lab-test.ts';
+import { eventually, lab, testsOn } from './lab-test.ts';
 import { run, until } from './run.ts';
 
 const DATA = '/var/lib/weir/cluster/etcd';
@@ -60,7 +60,7 @@ async function expectMembers(program: string): Promise<void> {
   }
 }
 
-const { test } = lab(
+const shared = lab(
   async () => {
     bundled = join(
       await run([join(CHECKOUT, 'scripts/package.d/fetch-programs')], { timeoutMs: 1_800_000 }),
@@ -78,6 +78,14 @@ const { test } = lab(
   },
 );
 after(() => cluster[Symbol.asyncDispose]());
+
+/** The hosts do not know these agents, so the report of a failed test would lack their logs. */
+function printLogs(): void {
+  for (const agent of agents.values())
+    console.error(`--- ${agent.running ? 'running' : 'ended'} agent\n${agent.tail()}`);
+}
+
+const { test } = testsOn(() => shared.host, printLogs);
 
 test('members of 3.5.16 keep running if 3.6 is installed, also after a restart of the agent', async () => {
   for (const host of cluster.hosts) {
