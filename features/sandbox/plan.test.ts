@@ -38,7 +38,8 @@ const CONFIG = {
 } as const;
 const SANDBOX = { 'weir.inspect': 'all', 'weir.deny-response': 'icmp', 'weir.only-labels': 'true' };
 
-const datapathWith = (audit: boolean) => sketchOf<Sources['datapath']>({ audit, enforcement: {} });
+const datapathWith = (audit: boolean) =>
+  sketchOf<Sources['datapath']>({ audit, enforcement: { context: { groupOf: () => 0 } } });
 
 function plan(spec: api.SandboxSpec, sources: Partial<Sources> = {}): Promise<api.SandboxPlan> {
   return planSandbox(
