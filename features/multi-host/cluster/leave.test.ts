@@ -75,7 +75,7 @@ test('a host that leaves does not take its revoked certificate for an eviction',
   const managed = { wasEvicted: async () => true, isLeaving: true };
   const store = { isConnected: false, probe: () => Promise.reject(new Error('refused')), watch: () => ({}) };
   const environment = { supervisor: { start: (task: TaskOptions) => tasks.push(task) } } as never;
-  await openCertificates(environment, { managed, store, onEvicted } as unknown as CertificateOptions).serve();
+  await openCertificates(environment, sketchOf<CertificateOptions>({ managed, store, onEvicted })).serve();
   const check = tasks.find(({ name }) => name.includes('evicted'))!.run as () => Promise<void>;
   await check();
   assert.equal(onEvicted.mock.callCount(), 0);
