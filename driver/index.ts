@@ -24,7 +24,7 @@ export { Reconciler, type ReconcilerOptions } from './client/reconciler.ts';
 export { withinMs } from './client/time-limit.ts';
 export { GuestSync } from './client/guest-sync.ts';
 export { LabelSync } from './client/label-sync.ts';
-export { OwnLabels } from './labels/own-labels.ts';
+export { type LabelledContainer, OwnLabels } from './labels/own-labels.ts';
 export * from './socket/index.ts';
 export { compareDockerPorts, compareDockerRules } from './comparisons.ts';
 export { DockerRuntime } from './runtime.ts';

@@ -21,7 +21,7 @@ const ON_OTHER = [
     labels: ['weir:network=other', 'container:com.docker.compose.service=worker'],
   },
 ];
-const GROUPS: Record<string, number> = { shop: 1, beside: 1, other: 2 };
+const GROUPS: Record<string, number> = { shop: 1, beside: 1, billing: 1, other: 2 };
 
 function service(name: string, port: number, backends: [string, number][], more = {}) {
   const all = backends.map(([address, target]) => ({ address, port: target }));
@@ -72,7 +72,7 @@ function sourcesWith(...clients: object[]): ServiceSources {
   const context = {
     mode: 'default',
     groupOf: (network: string) => GROUPS[network] ?? 0,
-    isMesh: (network: string) => network === 'shop',
+    isMesh: (network: string) => ['shop', 'billing'].includes(network),
     cluster: () => 'eu',
   };
   const labels = ['container:com.docker.compose.service=cache', 'weir:cluster=us', ON_SHOP];
@@ -86,16 +86,17 @@ function sourcesWith(...clients: object[]): ServiceSources {
   } as never);
 }
 
-function hintFor(denials: string, network = 'shop'): string | undefined {
+async function hintFor(denials: string, network = 'shop', stopped: object[] = []) {
+  const docker = { containers: async () => stopped as never };
   try {
-    checkDeniedServices(sourcesWith(), denials, network);
+    await checkDeniedServices({ ...sourcesWith(), docker }, denials, network);
     return undefined;
   } catch (error) {
     return (error as UserError).hint ?? String(error);
   }
 }
 
-test("a denial of a service's name or address that misses a backend gets that backend's entry", () => {
+test("a denial of a service's name or address that misses a backend gets that backend's entry", async () => {
   for (const entry of [
     'db',
     'db:5432/tcp',
@@ -107,10 +108,11 @@ test("a denial of a service's name or address that misses a backend gets that ba
     '[fd00:0::9]:5432',
     'db, [2001:db8::7]:6432/udp',
   ])
-    assert.equal(hintFor(`a.example, ${entry}`), 'add [2001:db8::7]:6432', entry);
-  for (const denials of ['web:80', 'web:80, 10.0.0.2:3000']) assert.equal(hintFor(denials), 'add web:3000');
+    assert.equal(await hintFor(`a.example, ${entry}`), 'add [2001:db8::7]:6432', entry);
+  for (const denials of ['web:80', 'web:80, 10.0.0.2:3000'])
+    assert.equal(await hintFor(denials), 'add web:3000');
   for (const denials of ['10.0.0.8:80', '10.0.0.8:80/udp, shop_api:80/tcp'])
-    assert.equal(hintFor(denials), 'add shop_api:80');
+    assert.equal(await hintFor(denials), 'add shop_api:80');
 });
 
 for (const [name, useless, entry] of [
@@ -121,78 +123,105 @@ for (const [name, useless, entry] of [
   ['far', '10.0.1.5', 'replica:5432'],
   ['api', 'api:80', 'shop_api:80'],
 ])
-  test(`the service ${name} is denied by ${entry}, and not by ${useless}`, () => {
-    assert.equal(hintFor(`${name}, ${useless}`), `add ${entry}`);
-    assert.equal(hintFor(`${name}, ${entry}`), undefined);
+  test(`the service ${name} is denied by ${entry}, and not by ${useless}`, async () => {
+    assert.equal(await hintFor(`${name}, ${useless}`), `add ${entry}`);
+    assert.equal(await hintFor(`${name}, ${entry}`), undefined);
   });
 
-test('the name of a service counts in its network group, and its address everywhere', () => {
-  for (const network of ['other', 'not-yet-created']) assert.equal(hintFor('db', network), undefined);
-  assert.equal(hintFor('db', 'beside'), 'add [2001:db8::7]:6432');
-  assert.equal(hintFor('10.0.0.9', 'other'), 'add [2001:db8::7]:6432');
+test('the name of a service counts in its network group, and its address everywhere', async () => {
+  for (const network of ['other', 'not-yet-created']) assert.equal(await hintFor('db', network), undefined);
+  assert.equal(await hintFor('db', 'beside'), 'add [2001:db8::7]:6432');
+  assert.equal(await hintFor('10.0.0.9', 'other'), 'add [2001:db8::7]:6432');
 });
 
-test('a backend that stands by in another cluster must be denied too', () => {
+test('a backend that stands by in another cluster must be denied too', async () => {
   for (const useless of ['cache:80', '10.1.0.2', 'cache@asia'])
-    assert.equal(hintFor(`store, pg, ${useless}`), 'add cache@us:8080', useless);
+    assert.equal(await hintFor(`store, pg, ${useless}`), 'add cache@us:8080', useless);
   for (const entry of ['cache@us:8080', 'cache', 'cache-1', 'weir:cluster=us'])
-    assert.equal(hintFor(`store, pg, ${entry}`), undefined, entry);
-  assert.equal(hintFor('abroad, cache'), undefined);
-  assert.equal(hintFor('abroad', 'beside'), undefined);
-  assert.equal(hintFor('arriving'), 'add cache-1@us:8080', 'its record may not have arrived');
-  assert.doesNotMatch(hintFor('store', 'beside') ?? '', /cache/, 'only mesh networks reach other clusters');
+    assert.equal(await hintFor(`store, pg, ${entry}`), undefined, entry);
+  assert.equal(await hintFor('abroad, cache'), undefined);
+  assert.equal(await hintFor('store@us', 'billing'), 'add weir:network=shop+cache@us:8080');
+  assert.equal(await hintFor('abroad', 'beside'), undefined);
+  assert.equal(await hintFor('arriving'), 'add cache-1@us:8080', 'its record may not have arrived');
+  assert.doesNotMatch(
+    (await hintFor('store', 'beside')) ?? '',
+    /cache/,
+    'only mesh networks reach other clusters',
+  );
 });
 
-test('the name of a service with a cluster or project means the backends there', () => {
+test('the name of a service with a cluster or project means the backends there', async () => {
   for (const entry of ['store@US', 'weir:cluster=us+store', 'weir:network=shop+store@us'])
-    assert.equal(hintFor(entry), 'add cache@us:8080', entry);
-  assert.equal(hintFor('store@eu:80'), 'add pg:80');
-  assert.equal(hintFor('store@*, pg'), 'add cache@us:8080');
-  assert.equal(hintFor('web@front:80'), 'add web:3000');
+    assert.equal(await hintFor(entry), 'add cache@us:8080', entry);
+  assert.equal(await hintFor('store@eu:80'), 'add pg:80');
+  assert.equal(await hintFor('store@*, pg'), 'add cache@us:8080');
+  assert.equal(await hintFor('web@front:80'), 'add web:3000');
   for (const denials of ['store@us, cache@us', 'store@eu, pg', 'store@asia', 'web@front', 'web@back:80'])
-    assert.equal(hintFor(denials), undefined, denials);
+    assert.equal(await hintFor(denials), undefined, denials);
 });
 
-test('the hint names each open backend once, and counts those past the tenth', () => {
-  assert.equal(hintFor('git'), 'add web:81, pg:81, pg:82');
-  assert.equal(hintFor('store:80'), 'add pg:80, cache@us:8080');
-  assert.match(hintFor('many') ?? '', /^add 192.0.2.0:80, .*, 192.0.2.9:80 and 2 more/);
+test('the hint names each open backend once, and counts those past the tenth', async () => {
+  assert.equal(await hintFor('git'), 'add web:81, pg:81, pg:82');
+  assert.equal(await hintFor('store:80'), 'add pg:80, cache@us:8080');
+  assert.match((await hintFor('many')) ?? '', /^add 192.0.2.0:80, .*, 192.0.2.9:80 and 2 more/);
 });
 
-test("the name of a service with a backend's port means that backend", () => {
-  assert.equal(hintFor('git:82'), 'add pg:82');
-  assert.equal(hintFor('git:83'), undefined);
+test("the name of a service with a backend's port means that backend", async () => {
+  assert.equal(await hintFor('git:82'), 'add pg:82');
+  assert.equal(await hintFor('git:83'), undefined);
 });
 
-test('a service without backends is refused for a sandbox, and leaves the status as it is', () => {
-  for (const entry of ['empty', 'empty:80']) assert.match(hintFor(entry) ?? '', /^start one first/);
-  assert.equal(hintFor('empty:81'), undefined);
+test('a service without backends is refused for a sandbox, and leaves the status as it is', async () => {
+  for (const entry of ['empty', 'empty:80']) assert.match((await hintFor(entry)) ?? '', /^start one first/);
+  assert.equal(await hintFor('empty:81'), undefined);
   const job = { containerName: 'job', network: 'shop', labels: ['weir:egress-deny=empty'] };
   assert.equal(deniedServiceWarning(sourcesWith(job)), undefined);
 });
 
-test("a container on the client's network owns its name, although a service has the same", () => {
-  assert.equal(hintFor('pg:80'), undefined);
-  assert.equal(hintFor('replica:80'), undefined);
-  assert.equal(hintFor('replica@us:80'), 'add cache@us:8080');
-  assert.equal(hintFor('proxy:80'), 'add web:3000');
-  assert.equal(hintFor('worker:80', 'other'), undefined);
+test('a service without running backends is in order if the entry names the stopped ones with their port', async () => {
+  const stopped = (name: string, declared = '') => ({
+    name: `shop-${name}-1`,
+    labels: { 'com.docker.compose.service': name, ...(declared && { 'weir.service': declared }) },
+  });
+  for (const [entry, containers, isAccepted] of [
+    ['empty:80', [stopped('empty', 'empty:80'), stopped('a', 'other:80'), stopped('b', 'empty:81')], true],
+    ['empty', [stopped('empty', 'empty:80:3000')], true],
+    ['empty', [stopped('empty'), stopped('broken', ':::')], true],
+    ['empty', [{ name: 'empty', labels: {} }], true],
+    ['empty:80', [stopped('empty')], false],
+    ['empty:80', [stopped('empty', 'empty:80:3000')], false],
+    ['empty:80', [stopped('empty', 'empty:80:79')], false],
+    ['empty', [stopped('empty', 'empty:80'), stopped('other', 'empty:80')], false],
+  ] as const)
+    assert.equal(
+      (await hintFor(entry, 'shop', [...containers])) === undefined,
+      isAccepted,
+      JSON.stringify([entry, containers]),
+    );
+});
+
+test("a container on the client's network owns its name, although a service has the same", async () => {
+  assert.equal(await hintFor('pg:80'), undefined);
+  assert.equal(await hintFor('replica:80'), undefined);
+  assert.equal(await hintFor('replica@us:80'), 'add cache@us:8080');
+  assert.equal(await hintFor('proxy:80'), 'add web:3000');
+  assert.equal(await hintFor('worker:80', 'other'), undefined);
 });
 
 for (const [name, entry] of [
   ['signals', 'pg:3868/sctp'],
   ['10.0.2.9', 'weir:network=other+redis@*:6379'],
 ] as const)
-  test(`the hint ${entry} is enough for the service ${name}`, () => {
-    assert.equal(hintFor(name), `add ${entry}`);
-    assert.equal(hintFor(`${name}, ${entry}`), undefined);
+  test(`the hint ${entry} is enough for the service ${name}`, async () => {
+    assert.equal(await hintFor(name), `add ${entry}`);
+    assert.equal(await hintFor(`${name}, ${entry}`), undefined);
   });
 
-test('a denial that covers the backends in any way, or is for another port, is in order', () => {
+test('a denial that covers the backends in any way, or is for another port, is in order', async () => {
   const ofPorts = ['db:5431', 'db:5433', 'db:5432/udp', 'web:3000', 'web:80, shop-web-1:3000'];
   const wider = ['db, [2001:db8::]/32', 'db, world', 'fixed, role=data', 'neighbour, remote-node'];
   for (const denials of ['', 'web', 'shop_api', 'shop_api:80', ...ofPorts, ...wider])
-    assert.equal(hintFor(denials), undefined, denials);
+    assert.equal(await hintFor(denials), undefined, denials);
 });
 
 test("the status names a container whose label misses a backend, and knows the short names of its stack's services", () => {

@@ -8,12 +8,14 @@
  */
 import { tryAddress, UserError } from '../../base/core/index.ts';
 import { CLUSTER_LABEL, labelledCluster, networkLabel } from '../../base/identity/index.ts';
+import type { DockerClient, LabelledContainer } from '../../driver/index.ts';
 import type { PolicyLabels } from '../../network/endpoint/index.ts';
-import type { ServiceView } from '../../network/service/index.ts';
+import { type LabelledPort, parseLabels, type ServiceView } from '../../network/service/index.ts';
 import {
   compile,
   DENY_KEY,
   DENY_LABEL,
+  labelValues,
   PROJECT_LABEL,
   type Rule,
   splitItem,
@@ -30,7 +32,6 @@ import {
   hasName,
   type Peer,
   peerText,
-  valueOf,
 } from './service-backends.ts';
 
 export interface ServiceSources extends BackendSources {
@@ -70,19 +71,23 @@ type Protocol = Parameters<typeof trace>[1]['dports'][number]['protocol'];
 const ALLOW_ALL: Rule = { labels: [], endpointSelector: {}, egress: [{ toEntities: ['all'] }] };
 /** The number of backends that a hint names. Further ones are only counted. */
 const MAX_NAMED = 10;
+const DOCKER_MS = 20_000;
 
 /**
- * Throws UserError POLICY_LABEL_INVALID if the entries of `--deny` have such an entry. It also refuses one for a service
- * without backends, which cannot be checked, and could be open as soon as one starts.
+ * Rejects with UserError POLICY_LABEL_INVALID if the entries of `--deny` have such an entry. For a service without running
+ * backends, the entry must name its stopped ones: the service could otherwise be open as soon as one starts.
  */
-export function checkDeniedServices(sources: ServiceSources, denials: string, network: string): void {
-  if (denials === 'none') return;
+export async function checkDeniedServices(
+  sources: ServiceSources & { docker: Pick<DockerClient, 'containers'> },
+  denials: string,
+  network: string,
+): Promise<void> {
   const mentions = findMentions(sources, sources.services.list(), {
     denials,
     networks: [network],
     stack: [],
   });
-  const open = findOpenService(sources, mentions) ?? findEmptyService(mentions);
+  const open = findOpenService(sources, mentions) ?? (await findEmptyService(sources.docker, mentions));
   if (open !== undefined)
     throw new UserError('POLICY_LABEL_INVALID', `--deny ${open.problem}`, { hint: open.hint });
 }
@@ -92,7 +97,7 @@ export function deniedServiceWarning(sources: ServiceSources): string | undefine
   let services: ServiceView[] | undefined;
   const endpoints = sources.endpoints.list();
   for (const { containerName, labels } of endpoints) {
-    const denials = valueOf(labels, DENY_LABEL);
+    const [denials] = labelValues(labels, DENY_LABEL);
     if (denials === undefined) continue;
     const stack = labels.filter((label) => label.startsWith(`${STACK_LABEL}=`));
     const networks = endpoints.flatMap((each) => (each.containerName === containerName ? each.network : []));
@@ -122,14 +127,45 @@ function findOpenService(sources: ServiceSources, mentions: readonly Mention[]):
   };
 }
 
-function findEmptyService(mentions: readonly Mention[]): Finding | undefined {
-  const empty = mentions.find(({ service }) => isEmpty(service));
+async function findEmptyService(
+  docker: Pick<DockerClient, 'containers'>,
+  mentions: readonly Mention[],
+): Promise<Finding | undefined> {
+  const unchecked = mentions.filter(({ service }) => isEmpty(service));
+  if (unchecked.length === 0) return undefined;
+  const containers = await docker.containers(undefined, AbortSignal.timeout(DOCKER_MS)).catch(() => []);
+  const empty = unchecked.find((mention) => !namesStoppedBackends(mention, containers));
   return (
     empty && {
       problem: `${JSON.stringify(empty.entry.text)} cannot be checked: rules apply to backends, and the service ${empty.service.name} has none now`,
       hint: 'start one first, or write a label of the backends instead, such as com.docker.compose.service=NAME',
     }
   );
+}
+
+/** Whether the entry denies the containers that will back the service when they start, as `db` does for a Compose service. */
+function namesStoppedBackends(
+  { entry, service }: Mention,
+  containers: readonly LabelledContainer[],
+): boolean {
+  const isNamed = ({ name, labels }: LabelledContainer): boolean =>
+    [name, labels['com.docker.compose.service']].includes(entry.name);
+  const [first, last] = rangeOf(entry);
+  const covered = containers.flatMap((container) =>
+    declaredPorts(container)
+      .filter(({ name, port }) => name === service.name && port === service.port)
+      .map(({ targetPort }) => isNamed(container) && first <= targetPort && targetPort <= last),
+  );
+  // The port of the backends is not known if `weir service create` has made the service.
+  return covered.length > 0 ? covered.every(Boolean) : entry.ports === undefined && containers.some(isNamed);
+}
+
+function declaredPorts({ labels }: LabelledContainer): LabelledPort[] {
+  try {
+    return parseLabels(labels);
+  } catch {
+    return []; // Such a container does not start.
+  }
 }
 
 function isEmpty({ backends, peers = [] }: ServiceView): boolean {
@@ -158,7 +194,7 @@ function mentionOf(sources: ServiceSources, found: Omit<Mention, 'backends'>): M
     entry.places.every(
       (place) =>
         place.toLowerCase() === (labelledCluster(labels) ?? ownCluster) ||
-        place === valueOf(labels, PROJECT_LABEL),
+        labelValues(labels, PROJECT_LABEL).includes(place),
     );
   const isNamed = (peer: Peer): boolean => isInPlace(peer) && hasName(peer, entry.name);
   const all = backendsOf(sources, service).filter(isInPlace);
@@ -178,7 +214,7 @@ function parseEntry(text: string): Entry {
   return {
     text,
     name: tryAddress(name.replace(/^\[|\]|\/(32|128)\]?$/g, '')) ?? name,
-    places: [place, valueOf(parts, CLUSTER_LABEL) ?? '*'].filter((each) => each !== '*'),
+    places: [place, ...labelValues(parts, CLUSTER_LABEL)].filter((each) => each !== '*'),
     ports,
     protocol: protocol?.toLowerCase(),
   };

@@ -49,7 +49,7 @@ function plan(spec: api.SandboxSpec, sources: Partial<Sources> = {}): Promise<ap
       secrets: { require: (name) => SECRETS.find((secret) => secret.name === name)! },
       networks: { list: () => [{ id: 'n1', name: 'own' }] },
       services: { list: () => [] },
-      docker: { image: () => Promise.reject(new Error('Docker does not run')), imageFiles: async () => [] },
+      docker: sketchOf<Sources['docker']>({ image: () => Promise.reject(new Error('Docker does not run')) }),
       authority: { trustFolderWith: () => '/of-image' },
       ...sources,
     },
@@ -59,7 +59,7 @@ function plan(spec: api.SandboxSpec, sources: Partial<Sources> = {}): Promise<ap
 
 function withImage(fields: Partial<DockerImage> = {}): Pick<Sources, 'docker'> {
   const image = { id: randomUUID(), labels: {}, environment: [], ...fields };
-  return { docker: { image: async () => image, imageFiles: async () => [] } };
+  return { docker: sketchOf<Sources['docker']>({ image: async () => image, imageFiles: async () => [] }) };
 }
 
 test('a sandbox without options reaches nothing, also if Docker does not know its image', async () => {
@@ -260,12 +260,12 @@ test('one peer or port without interception among others lets TLS pass', () => {
 test('the roots of an image are read once, from its stores and from the files that its variables name', async () => {
   const read: string[][] = [];
   const sources = {
-    docker: {
+    docker: sketchOf<Sources['docker']>({
       imageFiles: async (_: string, paths: readonly string[]) => (
         read.push(paths.slice(3)),
         [Buffer.from(rootCertificates[0]!)]
       ),
-    },
+    }),
     authority: { trustFolderWith: ({ length }: readonly string[]) => `with ${length}` },
   };
   const image = {

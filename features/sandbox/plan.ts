@@ -75,7 +75,7 @@ interface Sources extends ServiceSources {
   datapath: ServiceSources['datapath'] & Pick<Datapath, 'audit'>;
   networks: { list(): readonly { id: string; name?: string | undefined }[] };
   presets: Pick<HostPresets, 'current' | 'refresh'>;
-  docker: Pick<DockerClient, 'image' | 'imageFiles'>;
+  docker: Pick<DockerClient, 'containers' | 'image' | 'imageFiles'>;
   authority: Pick<Authority, 'trustFolderWith'>;
 }
 
@@ -85,7 +85,7 @@ export async function planSandbox(parts: Sources, spec: api.SandboxSpec): Promis
   if (JSON.stringify([spec.allow, spec.ruleFiles]).includes('@')) await parts.presets.refresh();
   const secrets = usableSecrets([...new Set((spec.secrets ?? []).flatMap(splitList))], parts.secrets);
   const planned = planEgress(parts, spec, secrets);
-  const labels = planLabels(parts, spec, planned, secrets);
+  const labels = await planLabels(parts, spec, planned, secrets);
   checkInterception(parts, labels);
   const image = await inspectImage(parts, spec.image);
   const proxies = proxyPlan(planned.egress, {
@@ -125,14 +125,14 @@ function namesOf(secrets: readonly Secret[]): string[] {
   return [...new Set(secrets.flatMap(({ names = [] }) => names.map((text) => secretTarget(text).name)))];
 }
 
-function planLabels(
+async function planLabels(
   parts: Sources,
   spec: api.SandboxSpec,
   { egress, localhost }: Egress,
   secrets: readonly Secret[],
-): Record<string, string> {
+): Promise<Record<string, string>> {
   const denials = planDenials(parts, spec, egress, localhost);
-  checkDeniedServices(parts, denials, spec.network ?? NETWORK);
+  if (denials !== 'none') await checkDeniedServices(parts, denials, spec.network ?? NETWORK);
   if (localhost.length > 0) requireLocalhost(parts, localhost, egress);
   return {
     [POLICY_KEYS.ingress]: planIngress(parts, spec.ingress ?? []),

@@ -13,7 +13,7 @@ import {
 import type { Datapath } from '../../network/datapath/index.ts';
 import type { EndpointView } from '../../network/endpoint/index.ts';
 import type { ServiceView } from '../../network/service/index.ts';
-import { SERVICE_LABELS } from '../../policy/index.ts';
+import { labelValues, SERVICE_LABELS } from '../../policy/index.ts';
 import type { ClusterContainers } from '../multi-host/index.ts';
 import type { MeshTraceSources } from '../trace/index.ts';
 
@@ -62,7 +62,7 @@ export function hasName({ labels }: Peer, name: string): boolean {
 
 /** Returns the peer as an entry of a client on these networks must name it, such as `api`, `api@us` or `host`. */
 export function peerText({ name, labels }: Peer, networks: readonly string[]): string {
-  const [cluster, home] = [labelledCluster(labels), valueOf(labels, NETWORK_LABEL)];
+  const [cluster, home] = [labelledCluster(labels), labelValues(labels, NETWORK_LABEL)[0]];
   if (home !== undefined && !isOnAny(labels, networks))
     return `${networkLabel(home)}+${name}@${cluster ?? '*'}`;
   return cluster === undefined ? name : `${name}@${cluster}`;
@@ -89,10 +89,6 @@ function peerAt({ endpoints, containers, datapath }: BackendSources, address: st
  * once a rule uses it, so it is added.
  */
 function containerPeer({ name, labels }: Peer): Peer {
-  const [service = name] = SERVICE_LABELS.flatMap((key) => valueOf(labels, key) ?? []);
+  const [service = name] = SERVICE_LABELS.flatMap((key) => labelValues(labels, key));
   return { name: service, labels: [...labels, `${NAME_LABEL}=${name}`] };
-}
-
-export function valueOf(labels: readonly string[], key: string): string | undefined {
-  return labels.find((label) => label.startsWith(`${key}=`))?.slice(key.length + 1);
 }

@@ -118,6 +118,17 @@ test('the hint for a service names all backends, also on another network, and de
   await host.docker('network', 'rm', 'back');
 });
 
+test('a denial that names the stopped backend of a service is accepted', async (host) => {
+  await start(host, 'db', { network: 'shop', labels: ['weir.service=db:80:81'] });
+  await host.docker('kill', 'db');
+  await host.docker('wait', 'db');
+  const run = (denied: string) =>
+    runSandbox(host, ['--network', 'shop', '--deny', denied], ['--rm', IMAGE, 'true']);
+  assert.equal((await run('db')).code, 0);
+  assert.match((await run('db:80')).stderr, /--deny "db:80" (cannot be checked|does not deny)/);
+  await remove(host, 'db');
+});
+
 test('the hint for a service with a fixed backend names what is at its address, and denies it', async (host) => {
   const site = await host.docker('inspect', '-f', '{{.NetworkSettings.Networks.shop.IPAddress}}', 'site');
   const refusal = async (denied: string): Promise<string> =>
