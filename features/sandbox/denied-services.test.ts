@@ -200,6 +200,14 @@ test('a service without running backends is in order if the entry names the stop
     );
 });
 
+test('a service without running backends is refused if Docker does not answer', async () => {
+  const docker = { containers: () => Promise.reject(new Error('Docker does not run')) };
+  await assert.rejects(
+    checkDeniedServices({ ...sourcesWith(), docker }, 'empty', 'shop'),
+    /cannot be checked/,
+  );
+});
+
 test("a container on the client's network owns its name, although a service has the same", async () => {
   assert.equal(await hintFor('pg:80'), undefined);
   assert.equal(await hintFor('replica:80'), undefined);
