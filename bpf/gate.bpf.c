@@ -86,6 +86,17 @@ static __always_inline struct net_device *peer_of(struct net_device *device)
 	return kind && BPF_CORE_READ(peer, rtnl_link_ops) == kind ? peer : 0;
 }
 
+/* Whether a name of PORT_NAME_LENGTH characters is "veth" and hex digits. */
+static __always_inline bool is_port_name(const char *name)
+{
+	if (name[0] != 'v' || name[1] != 'e' || name[2] != 't' || name[3] != 'h')
+		return false;
+	for (int i = 4; i < PORT_NAME_LENGTH; i++)
+		if ((__u8)(name[i] - '0') > 9 && (__u8)(name[i] - 'a') > 5)
+			return false;
+	return true;
+}
+
 /* Whether the table of nftables holds a device back. */
 static __always_inline bool is_waiting(struct net_device *port)
 {
@@ -94,8 +105,8 @@ static __always_inline bool is_waiting(struct net_device *port)
 	char name[NAME_SIZE] = {};
 
 	return admitted && (__u32)BPF_CORE_READ(port, group) != *admitted &&
-	       bpf_core_read_str(name, sizeof(name), &port->name) == PORT_NAME_LENGTH + 1 && name[0] == 'v' &&
-	       name[1] == 'e' && name[2] == 't' && name[3] == 'h' && !bpf_map_lookup_elem(&weir_gate_skip, name);
+	       bpf_core_read_str(name, sizeof(name), &port->name) == PORT_NAME_LENGTH + 1 && is_port_name(name) &&
+	       !bpf_map_lookup_elem(&weir_gate_skip, name);
 }
 
 static __always_inline bool has_waiting_port(struct net *net)
