@@ -14,7 +14,7 @@
  *
  * DNS queries can leave a container without crossing its bridge, so a BPF program holds those back (bpf/gate.bpf.c).
  */
-import { describeError } from "../../base/core/index.ts";
+import { describeError } from '../../base/core/index.ts';
 import {
   GATE_TABLE,
   gateTables,
@@ -24,17 +24,17 @@ import {
   NftTable,
   removeNftTable,
   type TableContent,
-} from "../../base/kernel/index.ts";
-import { attachQueryGate, detachQueryGate, hasQueryGate, StackTag } from "../../bpf/index.ts";
-import type { BridgeEndpoint } from "../../driver/index.ts";
-import { ADMITTED } from "../../network/datapath/index.ts";
+} from '../../base/kernel/index.ts';
+import { attachQueryGate, detachQueryGate, hasQueryGate, StackTag } from '../../bpf/index.ts';
+import type { BridgeEndpoint } from '../../driver/index.ts';
+import { ADMITTED } from '../../network/datapath/index.ts';
 
-const NAME = { family: "bridge", table: GATE_TABLE } as const;
-const [PORT_PREFIX, PORT_LENGTH] = ["veth", 11];
+const NAME = { family: 'bridge', table: GATE_TABLE } as const;
+const [PORT_PREFIX, PORT_LENGTH] = ['veth', 11];
 const [ARP, IPV6, ICMP6] = [0x0806, 0x86dd, 58];
 const NEIGHBOUR_DISCOVERY = { first: 135, last: 136 };
 /** The ports that have lost a reply of ARP or neighbour discovery. */
-const DELAYED = { name: "delayed", key: [nft.OUTPUT, nft.ETHER_TYPE] };
+const DELAYED = { name: 'delayed', key: [nft.OUTPUT, nft.ETHER_TYPE] };
 const DELAYED_SECONDS = 60;
 /** The priority before br_netfilter, which may route a frame instead of bridging it. */
 const FIRST = -300;
@@ -47,15 +47,15 @@ export function hasPortName(name: string): boolean {
 /** `exempt` has the ports with such a name on other bridges than Docker's. */
 function gateContent(exempt: readonly string[]): TableContent {
   const named = { input: nft.input, output: nft.output };
-  const waiting = { input: "waiting", output: "to_waiting" };
-  const ofPorts = (side: "input" | "output"): nft.Rule[] => [
+  const waiting = { input: 'waiting', output: 'to_waiting' };
+  const ofPorts = (side: 'input' | 'output'): nft.Rule[] => [
     [nft.inGroup(side, ADMITTED), nft.accept],
     ...exempt.map((name) => [named[side](name), nft.accept]),
     [named[side](`${PORT_PREFIX}+`), nft.nameLength(side, PORT_LENGTH), nft.goTo(`${side}_name`)],
   ];
   // The last characters come first, because the "i" of Proxmox is there.
   const digits = Array.from({ length: PORT_LENGTH - PORT_PREFIX.length }, (_, at) => PORT_LENGTH - 1 - at);
-  const byName = (side: "input" | "output"): nft.Rule[] => [
+  const byName = (side: 'input' | 'output'): nft.Rule[] => [
     ...digits.flatMap((index) => nft.notHexAt(side, index).map((term) => [term, nft.accept])),
     [nft.goTo(waiting[side])],
   ];
@@ -63,29 +63,32 @@ function gateContent(exempt: readonly string[]): TableContent {
   const notForHost = [nft.priority(StackTag.STACK_FOR_NEIGHBOURS), nft.drop];
   const notForOthers = [notForHost, [nft.priority(StackTag.STACK_FOR_HOST_TOO), nft.drop]];
   const hooks = {
-    prerouting: ofPorts("input"),
+    prerouting: ofPorts('input'),
     input: [notForHost],
-    postrouting: [...ofPorts("output"), ...notForOthers],
+    postrouting: [...ofPorts('output'), ...notForOthers],
   };
-  const ofLink = [[nft.etherType(ARP)], [nft.etherType(IPV6), nft.protocol(ICMP6), nft.icmpTypes(NEIGHBOUR_DISCOVERY)]];
+  const ofLink = [
+    [nft.etherType(ARP)],
+    [nft.etherType(IPV6), nft.protocol(ICMP6), nft.icmpTypes(NEIGHBOUR_DISCOVERY)],
+  ];
   const replies = [
     [nft.etherType(ARP), nft.isArpReply],
     [nft.etherType(IPV6), nft.protocol(ICMP6), nft.icmpType(NEIGHBOUR_DISCOVERY.last)],
   ];
   const toWaiting = [
-    [nft.inSet(DELAYED), nft.goTo("waiting")],
+    [nft.inSet(DELAYED), nft.goTo('waiting')],
     ...replies.map((reply) => [...reply, nft.remember(DELAYED, DELAYED_SECONDS), nft.drop]),
-    [nft.goTo("waiting")],
+    [nft.goTo('waiting')],
   ];
   return {
     sets: [DELAYED],
     chains: [
-      { name: "waiting", rules: [...ofLink.map((rule) => [...rule, nft.accept]), [nft.count, nft.drop]] },
-      { name: "to_waiting", rules: toWaiting },
-      ...(["input", "output"] as const).map((side) => ({ name: `${side}_name`, rules: byName(side) })),
-      ...(["prerouting", "input", "postrouting"] as const).map((hook) => ({
+      { name: 'waiting', rules: [...ofLink.map((rule) => [...rule, nft.accept]), [nft.count, nft.drop]] },
+      { name: 'to_waiting', rules: toWaiting },
+      ...(['input', 'output'] as const).map((side) => ({ name: `${side}_name`, rules: byName(side) })),
+      ...(['prerouting', 'input', 'postrouting'] as const).map((hook) => ({
         name: hook,
-        base: { hook, type: "filter", priority: FIRST } as const,
+        base: { hook, type: 'filter', priority: FIRST } as const,
         rules: hooks[hook],
       })),
     ],
@@ -96,11 +99,11 @@ function gateContent(exempt: readonly string[]): TableContent {
  * Makes the host ask for the MAC address of an admitted container that it has heard from. The question has the gateway's
  * own, so the container sends the packets that it has kept.
  */
-export function wakeNeighbours(netlink: Netlink, port: number, addresses: BridgeEndpoint["addresses"]): void {
+export function wakeNeighbours(netlink: Netlink, port: number, addresses: BridgeEndpoint['addresses']): void {
   const bridge = netlink.link(port)?.master;
   for (const neighbour of bridge ? netlink.neighbours(bridge) : []) {
     const { ifindex, address, mac, permanent } = neighbour;
-    if (mac === "" || permanent || ![addresses.ipv4, addresses.ipv6].includes(address)) continue;
+    if (mac === '' || permanent || ![addresses.ipv4, addresses.ipv6].includes(address)) continue;
     netlink.deleteNeighbour(neighbour);
     netlink.resolveNeighbour({ ifindex, address });
   }

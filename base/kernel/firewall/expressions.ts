@@ -7,10 +7,10 @@
  * tcp drop`. A condition loads a field into a register and compares it. The bare numbers in `u32be(1, …)` are attribute
  * types from linux/netfilter/nf_tables.h.
  */
-import { ipFamily, TCP } from "../../core/index.ts";
-import type { Cidr, Family } from "../../core/index.ts";
-import { bytes, nested, rawAddress, text, u32be, u64be } from "../netlink/attribute.ts";
-import type { Extension } from "./chain.ts";
+import { ipFamily, TCP } from '../../core/index.ts';
+import type { Cidr, Family } from '../../core/index.ts';
+import { bytes, nested, rawAddress, text, u32be, u64be } from '../netlink/attribute.ts';
+import type { Extension } from './chain.ts';
 
 /** One condition or statement. */
 export type Term = readonly Buffer[];
@@ -61,7 +61,7 @@ const HAS_PORTS = 2; // NF_NAT_RANGE_PROTO_SPECIFIED
 const NFPROTO = { 4: 2, 6: 10 } as const;
 /** Registers 1 to 4 have 16 bytes. From 8 on, the same memory is numbered in words. Register 0 has the verdict. */
 const FIRST_WORD = 8;
-const LOOPBACK = { 4: "127.0.0.1", 6: "::1" } as const;
+const LOOPBACK = { 4: '127.0.0.1', 6: '::1' } as const;
 const LOGGED_BYTES = 256;
 const LOOPBACK_INDEX = 1;
 const ROUTE_TYPE = { local: 2, broadcast: 3, anycast: 4 } as const;
@@ -80,29 +80,29 @@ function portBytes(port: number): Buffer {
 }
 
 function meta(key: number, register = 1): Buffer {
-  return expression("meta", u32be(1, register), u32be(2, key));
+  return expression('meta', u32be(1, register), u32be(2, key));
 }
 
 function connection(key: number): Buffer {
-  return expression("ct", u32be(1, 1), u32be(2, key));
+  return expression('ct', u32be(1, 1), u32be(2, key));
 }
 
 function immediate(value: Uint8Array, register = 1): Buffer {
-  return expression("immediate", u32be(1, register), nested(2, bytes(1, value)));
+  return expression('immediate', u32be(1, register), nested(2, bytes(1, value)));
 }
 
 function compare(value: Uint8Array, operator: number = OPERATOR.equal): Buffer {
-  return expression("cmp", u32be(1, 1), u32be(2, operator), nested(3, bytes(1, value)));
+  return expression('cmp', u32be(1, 1), u32be(2, operator), nested(3, bytes(1, value)));
 }
 
 function bitwise(and: Uint8Array, xor: Uint8Array = Buffer.alloc(and.length)): Buffer {
   const operands = [nested(4, bytes(1, and)), nested(5, bytes(1, xor))];
-  return expression("bitwise", u32be(1, 1), u32be(2, 1), u32be(3, and.length), ...operands); // source, result, length
+  return expression('bitwise', u32be(1, 1), u32be(2, 1), u32be(3, and.length), ...operands); // source, result, length
 }
 
 function payload(header: number, offset: number, size: number, type = 0): Field {
   const place = [u32be(2, header), u32be(3, offset), u32be(4, size)];
-  return { type, size, load: (register) => expression("payload", u32be(1, register), ...place) };
+  return { type, size, load: (register) => expression('payload', u32be(1, register), ...place) };
 }
 
 export const SOURCE = { 4: payload(HEADER.network, 12, 4, 7), 6: payload(HEADER.network, 8, 16, 8) } as const;
@@ -139,14 +139,17 @@ function loadAll(fields: readonly Field[], register = 1): Buffer[] {
 
 /** Looks up the packet's key in a map, and leaves the value in `register`. */
 function lookUp({ name, key }: SetKey, register: number): Buffer[] {
-  return [...loadAll(key, register), expression("lookup", text(1, name), u32be(2, register), u32be(3, register))];
+  return [
+    ...loadAll(key, register),
+    expression('lookup', text(1, name), u32be(2, register), u32be(3, register)),
+  ];
 }
 
 // Conditions
 
 /** Encodes a device name. Without the terminating zero, it matches as a prefix. */
 function deviceName(name: string): Buffer {
-  return Buffer.from(name.endsWith("+") ? name.slice(0, -1) : `${name}\0`);
+  return Buffer.from(name.endsWith('+') ? name.slice(0, -1) : `${name}\0`);
 }
 
 function device(key: number, name: string, operator?: number): Term {
@@ -161,7 +164,7 @@ export const input = (name: string): Term => device(META.input, name);
 export const output = (name: string): Term => device(META.output, name);
 export const notInput = (name: string): Term => device(META.input, name, OPERATOR.notEqual);
 export const notOutput = (name: string): Term => device(META.output, name, OPERATOR.notEqual);
-export const inGroup = (side: "input" | "output", group: number): Term => [
+export const inGroup = (side: 'input' | 'output', group: number): Term => [
   meta(META[`${side}Group`]),
   compare(word(group)),
 ];
@@ -170,8 +173,8 @@ export const inGroup = (side: "input" | "output", group: number): Term => [
  * Matches a device whose name has this many lower-case letters and digits. They all have the bit of a space, which the
  * zero behind the name lacks. So mask and value are spaces, which nft can list and load.
  */
-export function nameLength(side: "input" | "output", length: number): Term {
-  const spaces = (count: number): Buffer => Buffer.alloc(16).fill(" ", 0, count);
+export function nameLength(side: 'input' | 'output', length: number): Term {
+  const spaces = (count: number): Buffer => Buffer.alloc(16).fill(' ', 0, count);
   return [meta(META[side]), bitwise(spaces(length + 1)), compare(spaces(length))];
 }
 
@@ -179,15 +182,15 @@ export function nameLength(side: "input" | "output", length: number): Term {
  * The characters that `nameLength` accepts and that are no hex digits, as pairs of a mask and a value: h to o, p to z,
  * g, the signs from the space to "/", and the three other groups of signs. Both are printable, so nft can load them.
  */
-const NOT_HEX = ["hh", "pp", "gg", "p ", "z:", "|<", "w`"];
+const NOT_HEX = ['hh', 'pp', 'gg', 'p ', 'z:', '|<', 'w`'];
 
 /**
  * Returns alternatives, one of which matches if a device's name has no hex digit at `index`. They must follow
  * `nameLength`.
  */
-export function notHexAt(side: "input" | "output", index: number): Term[] {
-  const at = (character: string): Buffer => Buffer.from(`${" ".repeat(index)}${character}`.padEnd(16, "\0"));
-  return NOT_HEX.map(([mask = "", value = ""]) => [meta(META[side]), bitwise(at(mask)), compare(at(value))]);
+export function notHexAt(side: 'input' | 'output', index: number): Term[] {
+  const at = (character: string): Buffer => Buffer.from(`${' '.repeat(index)}${character}`.padEnd(16, '\0'));
+  return NOT_HEX.map(([mask = '', value = '']) => [meta(META[side]), bitwise(at(mask)), compare(at(value))]);
 }
 
 export const etherType = (type: number): Term => [meta(META.etherType), compare(portBytes(type))];
@@ -196,7 +199,10 @@ export const isArpReply: Term = [payload(HEADER.network, 6, 2).load(1), compare(
 export const hasInput: Term = [meta(META.inputIndex), compare(word(0), OPERATOR.notEqual)];
 export const protocol = (number: number): Term => [meta(META.protocol), compare(Buffer.of(number))];
 export const priority = (value: number): Term => [meta(META.priority), compare(word(value))];
-export const icmpType = (type: number): Term => [payload(HEADER.transport, 0, 1).load(1), compare(Buffer.of(type))];
+export const icmpType = (type: number): Term => [
+  payload(HEADER.transport, 0, 1).load(1),
+  compare(Buffer.of(type)),
+];
 /** Matches a TCP segment that has these flags and no others. */
 export const tcpFlags = (flags: number): Term => [
   ...protocol(TCP),
@@ -211,7 +217,7 @@ export const hasTcpFlag = (flag: number): Term => [
   compare(Buffer.of(flag)),
 ];
 /** Matches if the packet's route has an IPsec transformation (`rt ipsec exists`). */
-export const hasIpsec: Term = [expression("rt", u32be(1, 1), u32be(2, 4)), compare(Buffer.of(1))];
+export const hasIpsec: Term = [expression('rt', u32be(1, 1), u32be(2, 4)), compare(Buffer.of(1))];
 export const isMulticastFrame: Term = [meta(META.frame), compare(Buffer.of(2))];
 /** Matches if the packet has arrived through IPsec (`meta ipsec exists`). */
 export const wasEncrypted: Term = [meta(META.decrypted), compare(Buffer.of(1))];
@@ -239,40 +245,40 @@ export const ipVersion = (family: Family): Term => [meta(META.family), compare(B
 
 function addressType(key: number, type: keyof typeof ROUTE_TYPE): Term {
   // register, result: type of the address, key
-  return [expression("fib", u32be(1, 1), u32be(2, 3), u32be(3, key)), compare(word(ROUTE_TYPE[type]))];
+  return [expression('fib', u32be(1, 1), u32be(2, 3), u32be(3, key)), compare(word(ROUTE_TYPE[type]))];
 }
 
 /** Matches if the source or the destination, as `side` selects, is an address of the host. */
 export function isLocal(side: typeof SOURCE): Term {
-  return addressType(side === SOURCE ? FIB.source : FIB.destination, "local");
+  return addressType(side === SOURCE ? FIB.source : FIB.destination, 'local');
 }
 
 /** Matches if the route to the destination leads to this device. */
 export function routedTo(name: string): Term {
   // register, result: name of the device, key
-  return [expression("fib", u32be(1, 1), u32be(2, 2), u32be(3, FIB.destination)), compare(deviceName(name))];
+  return [expression('fib', u32be(1, 1), u32be(2, 2), u32be(3, FIB.destination)), compare(deviceName(name))];
 }
 
 /** Matches the type of the destination address, as the routing table has it. */
 export const isTo = (type: keyof typeof ROUTE_TYPE): Term => addressType(FIB.destination, type);
 /** Matches if the destination is an address of the device on which the packet has arrived. */
-export const isOfInputDevice = addressType(FIB.destination | FIB.input, "local");
+export const isOfInputDevice = addressType(FIB.destination | FIB.input, 'local');
 
 /** Matches at most this many packets per second, which may arrive in one burst. */
 export function limit(packets: number): Term {
   // rate, seconds, burst, unit: packets
-  return [expression("limit", u64be(1, BigInt(packets)), u64be(2, 1n), u32be(3, packets), u32be(4, 0))];
+  return [expression('limit', u64be(1, BigInt(packets)), u64be(2, 1n), u32be(3, packets), u32be(4, 0))];
 }
 
 export function inSet({ name, key }: SetKey): Term {
-  return [...loadAll(key), expression("lookup", text(1, name), u32be(2, 1))];
+  return [...loadAll(key), expression('lookup', text(1, name), u32be(2, 1))];
 }
 
 /** Loads a hash of the fields, from 0 to `total - 1`. The seed is fixed, so all hosts get the same value. */
 function hash(fields: readonly Field[], total: number): Buffer[] {
   // source, result, length, modulus, seed
   const data = [u32be(1, 2), u32be(2, 1), u32be(3, lengthOf(fields)), u32be(4, total), u32be(5, 1)];
-  return [...loadAll(fields, 2), expression("hash", ...data)];
+  return [...loadAll(fields, 2), expression('hash', ...data)];
 }
 
 /** Matches if the hash of the fields, from 0 to `total - 1`, is less than `below`. */
@@ -280,7 +286,7 @@ export function hashed(fields: readonly Field[], below: number, total: number): 
   // source, result, to network order, length, size of a number
   const order = [u32be(1, 1), u32be(2, 1), u32be(3, 1), u32be(4, 4), u32be(5, 4)];
   const limit = compare(word(below).reverse(), OPERATOR.less);
-  return [...hash(fields, total), expression("byteorder", ...order), limit];
+  return [...hash(fields, total), expression('byteorder', ...order), limit];
 }
 
 function hasBit(key: number, bit: number): Term {
@@ -318,7 +324,7 @@ export const hasLabel = (label: number): Term => hasLabelsAmong([label], [label]
 // Statements
 
 function verdict(code: number, ...chain: Buffer[]): Term {
-  return [expression("immediate", u32be(1, 0), nested(2, nested(2, u32be(1, code), ...chain)))];
+  return [expression('immediate', u32be(1, 0), nested(2, nested(2, u32be(1, code), ...chain)))];
 }
 
 export const drop = verdict(0);
@@ -327,15 +333,15 @@ export const accept = verdict(1);
 export const back = verdict(-5);
 export const jump = (chain: string): Term => verdict(-3, text(2, chain));
 export const goTo = (chain: string): Term => verdict(-4, text(2, chain));
-export const count: Term = [expression("counter")];
+export const count: Term = [expression('counter')];
 
 /** Sends the start of the packet to an NFLOG group. */
 export function log(group: number, prefix: string): Term {
-  return [expression("log", bytes(1, portBytes(group)), text(2, prefix), u32be(3, LOGGED_BYTES))];
+  return [expression('log', bytes(1, portBytes(group)), text(2, prefix), u32be(3, LOGGED_BYTES))];
 }
 
 export function setPriority(value: number): Term {
-  return [immediate(word(value)), expression("meta", u32be(2, META.priority), u32be(3, 1))]; // key, source
+  return [immediate(word(value)), expression('meta', u32be(2, META.priority), u32be(3, 1))]; // key, source
 }
 
 /**
@@ -343,35 +349,42 @@ export function setPriority(value: number): Term {
  * command nft has no type for a map with the hash itself as its key.
  */
 export function hashToPriority(fields: readonly Field[], total: number): Term {
-  return [...hash(fields, total), expression("meta", u32be(2, META.priority), u32be(3, 1))];
+  return [...hash(fields, total), expression('meta', u32be(2, META.priority), u32be(3, 1))];
 }
 
 /** Drops the packet, and answers that the port is unreachable. */
 export function reject(family: Family): Term {
-  return [expression("reject", u32be(1, 0), bytes(2, Buffer.of(family === 4 ? 3 : 4)))]; // type: ICMP, code
+  return [expression('reject', u32be(1, 0), bytes(2, Buffer.of(family === 4 ? 3 : 4)))]; // type: ICMP, code
 }
 
 export function addMark(bits: number): Term {
-  return [meta(META.mark), bitwise(word(~bits), word(bits)), expression("meta", u32be(2, META.mark), u32be(3, 1))];
+  return [
+    meta(META.mark),
+    bitwise(word(~bits), word(bits)),
+    expression('meta', u32be(2, META.mark), u32be(3, 1)),
+  ];
 }
 
 export function removeMark(bits: number): Term {
-  return [meta(META.mark), bitwise(word(~bits)), expression("meta", u32be(2, META.mark), u32be(3, 1))];
+  return [meta(META.mark), bitwise(word(~bits)), expression('meta', u32be(2, META.mark), u32be(3, 1))];
 }
 
 /** Makes the host treat a frame as one to its own link-layer address. */
-export const setHostFrame: Term = [immediate(Buffer.of(0)), expression("meta", u32be(2, META.frame), u32be(3, 1))];
+export const setHostFrame: Term = [
+  immediate(Buffer.of(0)),
+  expression('meta', u32be(2, META.frame), u32be(3, 1)),
+];
 
 /**
  * Encodes a match or target of iptables. Tables of iptables-nft need this, because it can only read rules in the form
  * that it writes itself.
  */
-export function ofIptables(kind: "match" | "target", { name, revision, data }: Extension): Term {
+export function ofIptables(kind: 'match' | 'target', { name, revision, data }: Extension): Term {
   return [expression(kind, text(1, name), u32be(2, revision), bytes(3, data))];
 }
 
 export function addLabel(...labels: readonly number[]): Term {
-  return [immediate(labelBytes(...labels)), expression("ct", u32be(2, CT.labels), u32be(4, 1))];
+  return [immediate(labelBytes(...labels)), expression('ct', u32be(2, CT.labels), u32be(4, 1))];
 }
 
 /** Adds the packet's key to a set for this time, or renews it. */
@@ -379,7 +392,7 @@ export function remember({ name, key }: SetKey, seconds: number): Term {
   // set, operation: update, key, milliseconds
   return [
     ...loadAll(key),
-    expression("dynset", text(1, name), u32be(3, 1), u32be(4, 1), u64be(6, BigInt(seconds * 1000))),
+    expression('dynset', text(1, name), u32be(3, 1), u32be(4, 1), u64be(6, BigInt(seconds * 1000))),
   ];
 }
 
@@ -387,7 +400,7 @@ export function remember({ name, key }: SetKey, seconds: number): Term {
 function store(header: number, offset: number, size: number, checksum: readonly number[]): Buffer {
   const place = [u32be(2, header), u32be(3, offset), u32be(4, size)];
   const sum = checksum.map((number, at) => u32be(6 + at, number));
-  return expression("payload", u32be(5, 1), ...place, ...sum);
+  return expression('payload', u32be(5, 1), ...place, ...sum);
 }
 
 function overwrite(header: number, offset: number, value: Uint8Array, checksum: readonly number[]): Term {
@@ -425,7 +438,7 @@ export function orphan(family: Family, number: number): Term {
 /** Sends a copy of the packet to the loopback device (`dup`). The original continues. */
 export function copyToLoopback(family: Family): Term {
   const nextHop = immediate(rawAddress(LOOPBACK[family]));
-  return [nextHop, immediate(word(LOOPBACK_INDEX), 2), expression("dup", u32be(1, 1), u32be(2, 2))];
+  return [nextHop, immediate(word(LOOPBACK_INDEX), 2), expression('dup', u32be(1, 1), u32be(2, 2))];
 }
 
 /** Sends a copy of an IPv6 packet as the host's own, unless its source MAC address begins with the index of a device. */
@@ -433,7 +446,7 @@ export const copyToOutput: Term = [
   payload(HEADER.link, 6, 4).load(1),
   compare(word(0)),
   DESTINATION[6].load(1),
-  expression("dup", u32be(1, 1)),
+  expression('dup', u32be(1, 1)),
 ];
 
 /**
@@ -447,11 +460,11 @@ export const copyToLink: Term = [
   DESTINATION[6].load(1),
   meta(META.inputIndex, FIRST_WORD + 5),
   payload(HEADER.link, 2, 8).load(FIRST_WORD + 4),
-  expression("dup", u32be(1, 1), u32be(2, FIRST_WORD + 5)),
+  expression('dup', u32be(1, 1), u32be(2, FIRST_WORD + 5)),
 ];
 
 /** Lets netfilter track the copy from `copyToOutput`, which it would otherwise ignore. */
-export const track: Term = [immediate(Buffer.alloc(2)), expression("ct", u32be(2, CT.zone), u32be(4, 1))];
+export const track: Term = [immediate(Buffer.alloc(2)), expression('ct', u32be(2, CT.zone), u32be(4, 1))];
 
 export function setHopLimit(hops: number): Term {
   return overwrite(HEADER.network, 7, Buffer.of(hops), [0, 0, 0]);
@@ -460,7 +473,7 @@ export function setHopLimit(hops: number): Term {
 /** Encodes a NAT statement that takes the new address from register 1. */
 function nat(type: number, family: Family, ...portRegisters: number[]): Buffer {
   const limits = portRegisters.map((register, at) => u32be(5 + at, register));
-  return expression("nat", u32be(1, type), u32be(2, NFPROTO[family]), u32be(3, 1), ...limits);
+  return expression('nat', u32be(1, type), u32be(2, NFPROTO[family]), u32be(3, 1), ...limits);
 }
 
 export function dnat({ address, port }: { address: string; port: number }): Term {
@@ -483,7 +496,7 @@ export type SourcePorts = PortRange | SetKey;
 
 function loadPorts(from: SourcePorts | undefined): { load: Buffer[]; registers: number[] } {
   if (from === undefined) return { load: [], registers: [] };
-  if ("key" in from) return { load: lookUp(from, 2), registers: [2] };
+  if ('key' in from) return { load: lookUp(from, 2), registers: [2] };
   return {
     load: [immediate(portBytes(from.first), 2), immediate(portBytes(from.last), 3)],
     registers: [2, 3],
@@ -493,7 +506,7 @@ function loadPorts(from: SourcePorts | undefined): { load: Buffer[]; registers: 
 export function masquerade(from?: SourcePorts): Term {
   const { load, registers } = loadPorts(from);
   const limits = registers.map((register, at) => u32be(2 + at, register));
-  return [...load, expression("masq", u32be(1, from === undefined ? 0 : HAS_PORTS), ...limits)];
+  return [...load, expression('masq', u32be(1, from === undefined ? 0 : HAS_PORTS), ...limits)];
 }
 
 /** Translates the source. Without `address`, the source keeps its own, and later chains cannot translate it. */
