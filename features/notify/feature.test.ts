@@ -49,6 +49,21 @@ test('notifications outlast a killed agent, which does not report the same statu
   await host.close?.();
 });
 
+test('a gap of a process is sent with its length', async (context) => {
+  const { url, requests } = await startReceiver(context);
+  const host = await startHost(writeWebhooks(context, `ntfy ${url}`));
+  for (const ms of [7_500_000, 125_000, 15_400, 200])
+    host.notifier.reportGap({ process: 'agent', ms, effect: 'nothing started' });
+  await host.run('send notifications');
+  await eventually(() => assert.equal(requests.length, 1));
+  const lines = requests[0]!.body.matchAll(/^Status: the agent did not answer for (.*): nothing started/gm);
+  assert.deepEqual(
+    Array.from(lines, ([, time]) => time),
+    ['1 s', '15 s', '2 min 5 s', '2 h 5 min'],
+  );
+  await host.close?.();
+});
+
 test('a damaged queue of notifications is reported, and does not stop the agent', async (context) => {
   for (const content of ['{"la', 'null', '{"positions":{},"waiting":[],"reported":{}}']) {
     const { url, requests } = await startReceiver(context);

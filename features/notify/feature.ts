@@ -22,6 +22,7 @@ import {
 import { questionsSubsystem } from '../../cluster/feature.ts';
 import { pageSettings } from '../page/settings.ts';
 import { Deliveries } from './deliveries.ts';
+import { type Gap, reportGap } from './gap.ts';
 import { type Notification, singleLine } from './message.ts';
 import { Queue } from './queue.ts';
 import { notifySettings } from './settings.ts';
@@ -39,10 +40,12 @@ const CONFIRM_MS = 15_000;
 interface Notifier {
   /** Queues a notification about an entry of `weir review`. Returns at once, and never throws. */
   send(entry: { kind: 'new' | 'denied'; id: string; text: string }): void;
+  /** Logs how long a process of weir did not answer, and queues a notification. Call it when the gap has ended. */
+  reportGap(gap: Gap): void;
 }
 
 type Send = (notification: Omit<Notification, 'time'>) => void;
-type Sender = Subsystem & { notifier: Notifier; test: () => Promise<api.NotifyTest> };
+type Sender = Subsystem & { send: Send; test: () => Promise<api.NotifyTest> };
 
 export const notifySubsystem = defineSubsystem({
   name: 'notifications',
@@ -54,7 +57,7 @@ export const notifySubsystem = defineSubsystem({
   ],
   open: async (inputs): Promise<Subsystem & { notifier: Notifier }> => {
     const { config, questions } = inputs;
-    const { test, ...sender } =
+    const { send, test, ...sender } =
       config.notifyFile === undefined
         ? idleSender(config.nodeName)
         : await openSender(inputs, config.notifyFile, config.pageUrl);
@@ -66,6 +69,7 @@ export const notifySubsystem = defineSubsystem({
     questions.handle(TEST_QUESTION, test);
     return {
       ...sender,
+      notifier: { send, reportGap: (gap) => reportGap(gap, inputs.log, send) },
       routes: {
         testNotify: ({ query }) =>
           Promise.all([test(), ...(query.local ? [] : questions.others.toSorted().map(testOn))]),
@@ -76,7 +80,7 @@ export const notifySubsystem = defineSubsystem({
 
 function idleSender(node: string): Sender {
   const problems = ['no webhooks: set notify-file in /etc/weir/weir.yaml, and restart the agent'];
-  return { notifier: { send: () => {} }, test: () => Promise.resolve({ node, webhooks: [], problems }) };
+  return { send: () => {}, test: () => Promise.resolve({ node, webhooks: [], problems }) };
 }
 
 async function openSender(inputs: CommonInputs, file: string, pageUrl: string | undefined): Promise<Sender> {
@@ -106,7 +110,7 @@ async function openSender(inputs: CommonInputs, file: string, pageUrl: string | 
     statusTask(inputs, new StatusChanges(queue.reported), send),
   ]);
   return {
-    notifier: { send },
+    send,
     test: () => deliveries.test(),
     status: { notify: () => deliveries.status() },
     serve: () => {
