@@ -128,11 +128,12 @@ export class GatewayDns {
   }
 
   #open(endpoint: Endpoint, client: string, gateway: string): ContainerDns {
-    const { blockedNames, nameMap, seen } = this.#options;
+    const { blockedNames, dnsRules, nameMap, seen } = this.#options;
     const ends = endsBetween(client, { address: gateway, port: PORT });
     return new ContainerDns({
       port: PORT,
       resolve: (name) => nameMap.resolve(name, endpoint.owner?.groups ?? []),
+      localRules: (protocol) => dnsRules.ofForwarded(client, gateway, protocol),
       routesOf: (protocol) => this.#dnsRoutes(endpoint, { client, gateway, protocol }),
       refuseBlocked: (query, from, isLocal) => blockedNames.refuse(query, ends(from), isLocal),
       filterBlocked: (response, from) => blockedNames.filter(response, ends(from)),

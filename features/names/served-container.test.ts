@@ -61,7 +61,7 @@ function serve(isBridged: boolean, isQueriedInside: boolean) {
       openDatagrams: () => (ways.push('UDP in the container'), idle()),
     },
   };
-  const client = { address: '10.0.0.2', owner: {}, needsAgent: true, hasRules: true, isBridged };
+  const client = { address: '10.0.0.2', owner: { labels: [] }, needsAgent: true, hasRules: true, isBridged };
   const served = new ServedContainer(parts as never, 'namespace', client as never);
   served.servers = [SERVER];
   served.update(client as never);

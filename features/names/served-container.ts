@@ -18,6 +18,7 @@ import {
   type Owner,
   type QueryShare,
 } from '../../network/datapath/index.ts';
+import { DENY_LABEL } from '../../policy/index.ts';
 import type { BlockedNames } from './blocked-names.ts';
 import type { HeldQueries } from './held-queries.ts';
 import { ContainerDns, type ContainerDnsOptions } from './proxy/container.ts';
@@ -107,6 +108,13 @@ export class ServedContainer {
     return this.servers?.length === 0 && !(this.#client.onWeir ?? this.#client).owner.noWorld;
   }
 
+  /** Whether `weir.egress-deny` may refuse a name that Docker's server would answer itself. */
+  get #deniesNames(): boolean {
+    const { hasRules, owner } = this.#client;
+    const hasLabel = hasRules && owner.labels.some((label) => label.startsWith(`${DENY_LABEL}=`));
+    return hasLabel && this.#parts.datapath.enforcement.hasNames(owner.identity);
+  }
+
   /** Applies a change of the client or of `servers`. The sockets stay open, so no query is lost. Throws KernelError. */
   update(client: Client): void {
     const { servers } = this;
@@ -114,7 +122,7 @@ export class ServedContainer {
     const share = this.#queriesToTake();
     // Docker would forward such queries from the host, past the rules, so none of them may reach its server.
     const couldBypassRules = servers === undefined ? client.isWaiting : client.hasRules && servers.length > 0;
-    if (couldBypassRules) this.#attach('all');
+    if (couldBypassRules || this.#deniesNames) this.#attach('all');
     // Any container can join a bridge while the agent is stopped, and Docker would forward blocked names through it.
     else if (this.#parts.blockedNames.isActive) this.#attach('lists');
     else this.#attach(share === 'tcp' ? 'tcp' : 'none');
@@ -149,7 +157,7 @@ export class ServedContainer {
   #queriesToTake(): QueryShare {
     const { needsAgent, hasReplicas, owner } = this.#client;
     if (!needsAgent || this.#client.lacksServer) return 'none';
-    if (!this.#isForwardedInside || hasReplicas) return 'all';
+    if (!this.#isForwardedInside || hasReplicas || this.#deniesNames) return 'all';
     // Docker may forward through an interface of another driver, where no query is checked against block lists.
     if (this.#parts.blockedNames.isActive) return 'all';
     // Take over TCP. If the agent ends during a query, the client connects again, whereas Docker would give up.
@@ -196,6 +204,8 @@ export class ServedContainer {
         this.#client.hasReplicas
           ? replicas.nameAt((this.#client.onWeir ?? this.#client).owner, name)
           : undefined,
+      localRules: (protocol) =>
+        this.#deniesNames ? dnsRules.ofForwarded(address, DOCKER_DNS, protocol) : undefined,
       resolve: (name) => nameMap.resolve(name, groups()),
       routesOf: (protocol) =>
         (this.#client.hasRules ? (this.servers ?? []) : []).flatMap((server) => {

@@ -48,6 +48,23 @@ test('a name with replicas has all their addresses, as many as fit into a datagr
   assert.deepEqual(reported, replies);
 });
 
+test('a denial refuses a name that Docker or weir would answer, and no other name', (context) => {
+  const local = { ...DENIED, refusesLocal: (name: string) => name.startsWith('denied.') };
+  const { ask, replies } = open(context, {
+    localRules: () => local,
+    docker: HOST,
+    isOfDocker: (name) => name === 'denied.alias',
+    replicasOf: (name) => (name === 'denied.remote' ? ['10.0.0.1'] : undefined),
+  });
+  for (const name of ['denied.alias', 'denied.remote', 'denied.web', 'web']) ask(name);
+  assert.deepEqual(replies, [
+    'denied.alias NXDOMAIN',
+    'denied.remote NXDOMAIN',
+    'denied.web NXDOMAIN',
+    'web 10.0.0.9',
+  ]);
+});
+
 test('a reverse lookup of a container on another host is answered, whatever the rules allow', (context) => {
   const { dns } = open(context, { remoteNameAt: () => 'db.shop' }, DENIED);
   const query = Buffer.from('\x12\x34\x01\0\0\x01\0\0\0\0\0\0\x04arpa\0\0\x0c\0\x01', 'latin1');

@@ -57,6 +57,8 @@ export interface ContainerDnsOptions {
   isOfDocker?: (name: string) => boolean;
   /** Whether Docker may resolve further names without a dot, as those of a swarm. */
   hasUnknownNames?: () => boolean;
+  /** Returns the rules for the names that Docker or weir answers. Undefined if the container denies no name. */
+  localRules?: (protocol: number) => NameRules | undefined;
   /** Finds the names that weir answers itself, such as those of services. */
   resolve: Resolve;
   /** Returns the refusal of a query whose name is on a block list, unless `isLocal` says that it names a container. */
@@ -211,6 +213,7 @@ export class ContainerDns {
     const { name, end } = parseQuestion(query) ?? { name: '', end: HEADER };
     const onResponse = (response: Buffer): void => this.#options.onResponse?.(response, client);
     if (this.#mustWait(name, client)) return undefined;
+    if (this.#isDeniedLocal(query, name, client)) return refusalResponse(query, end, 'nameError');
     const ofReplicas = this.#answerReplicas(query, name, client);
     if (ofReplicas !== undefined) {
       onResponse(ofReplicas);
@@ -236,6 +239,15 @@ export class ContainerDns {
    */
   #mayBeOfDocker(name: string): boolean {
     return /^[^.]+$/.test(name) && this.#options.hasUnknownNames?.() === true;
+  }
+
+  /** Whether Docker or weir would answer a name that the container's `weir.egress-deny` refuses. */
+  #isDeniedLocal(query: Buffer, name: string, client: Client): boolean {
+    const { isOfDocker, localRules, replicasOf, resolve } = this.#options;
+    const rules = localRules?.(client.protocol);
+    if (rules === undefined) return false;
+    const isLocal = isOfDocker?.(name) || replicasOf?.(name) || answerQuery(query, resolve);
+    return isLocal !== undefined && rules.refusesLocal?.(name, client) === true;
   }
 
   #refuseBlocked(query: Buffer, name: string, client: Client): Buffer | undefined {

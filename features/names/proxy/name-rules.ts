@@ -16,6 +16,8 @@ export interface NameRules {
   onAnswer(name: string, addresses: string[], ttlSeconds: number): void;
   /** Whether the container must not get these addresses. Called after `onAnswer`, and reports the denial itself. */
   withholds?(name: string, addresses: string[]): boolean;
+  /** Whether a denial refuses the name of a container or a service, which no server is asked for. Reports the denial. */
+  refusesLocal?(name: string, client: ClientPort): boolean;
   /**
    * Returns a promise if the answer for a name must be delayed, because weir's proxy for HTTP and TLS rules still has
    * to load rules or a certificate for connections to it. The promise never rejects.

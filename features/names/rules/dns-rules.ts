@@ -202,6 +202,11 @@ export class DnsRules {
         deny(name, rule, { port: 0, protocol });
         return !isAudited();
       },
+      refusesLocal: (name, port) => {
+        const rule = denyingRule(name) || addressRule(name);
+        if (rule !== 0) deny(name, rule, port);
+        return rule !== 0 && !isAudited();
+      },
       pending: (name) => this.#pending(name, aliasesOf(name)),
       onDenied: (name, port) => deny(name, denyingRule(name), port),
       onForwarded: this.#denialReporter(servers, query),
