@@ -370,7 +370,7 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
     name: 'features under systemd',
     files: 'unit-features',
     peers: 'package-depends',
-    concerns: `plugin-config base/kernel base/core/run-program.ts cluster/managed features/deadlines features/l7/spawn-proxy.ts
+    concerns: `plugin-config base/kernel base/core/run-program.ts cluster/managed features/deadlines base/process
       features/multi-host/encryption features/page/server-process.ts`,
   },
   { name: 'RPM and archive', files: 'any-linux', peers: 'debian-trixie rpm glibc-2.28', concerns: DELIVERY },

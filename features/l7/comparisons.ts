@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Comparison, replacedFilesWarning } from '../../base/core/index.ts';
-import type { ProxyProcess } from './process.ts';
+import type { ProxyProcess } from '../../base/process/index.ts';
 
 /**
  * If the check for a hang has no result after this time, the proxy counts as only slow. The check continues for the

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { FIRST_PORT, SLOTS } from './engine.ts';
 import { findDatapathFaults, type UsedProxy, withoutListeners } from './faults.ts';
-import { idleProcess, temporaryFolder } from './process.test-support.ts';
+import { idleProcess, temporaryFolder } from '../../base/process/process.test-support.ts';
 import type { SlotDatapath } from './slot-map.ts';
 
 const redirect = { path: 'namespace', faults: () => [] };

@@ -11,7 +11,7 @@ import { inNetworkNamespace, listeningPorts } from '../../base/kernel/index.ts';
 import type { RequestRedirect } from '../../network/datapath/index.ts';
 import type { RequestKind } from '../../policy/index.ts';
 import { FIRST_PORT, SLOTS } from './engine.ts';
-import { isServing, type ProcessRecord, readRecords } from './process-record.ts';
+import { isServing, type ProcessRecord, readRecords } from '../../base/process/index.ts';
 import { lacksSlot, type SlotDatapath } from './slot-map.ts';
 import type { Assigned } from './slots.ts';
 

@@ -11,8 +11,8 @@ import { compile, parsePolicy, type Rule } from '../../policy/index.ts';
 import type { RequestRecord } from './engine.ts';
 import { l7Feature, loopbackProxySubsystem, requestsSubsystem } from './feature.ts';
 import { LoopbackProxy } from './loopback.ts';
-import { isRunning } from './process-record.ts';
-import { idleProcess, ManualSupervisor, temporaryFolder } from './process.test-support.ts';
+import { isRunning } from '../../base/process/index.ts';
+import { idleProcess, ManualSupervisor, temporaryFolder } from '../../base/process/process.test-support.ts';
 import { ownerOf, RequestsRig } from './requests.test-support.ts';
 import { recordOf } from './interception/slot-completer.test-support.ts';
 

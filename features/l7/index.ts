@@ -13,7 +13,7 @@ export { openEnvoy } from './envoy/index.ts';
 export { findHaproxy, openHaproxy } from './haproxy/index.ts';
 export { proxyComparisons } from './comparisons.ts';
 export { LoopbackProxy, loopbackSlot } from './loopback.ts';
-export { stopProxyProcess } from './process.ts';
+export { stopProxyProcess } from '../../base/process/index.ts';
 export { Requests } from './requests.ts';
 export type { ProxyAccess } from './upstream/control.ts';
 export { requestPublisher } from './request-events.ts';

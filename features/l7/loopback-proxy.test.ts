@@ -11,7 +11,7 @@ import { type RequestRecord, SLOTS } from './engine.ts';
 import { LOOPBACK, relayedListener } from './haproxy/loopback-config.ts';
 import { mapName } from './haproxy/maps.ts';
 import { LoopbackProxy } from './loopback.ts';
-import { workFolder } from './process.ts';
+import { workFolder } from '../../base/process/index.ts';
 
 const SLOT = SLOTS.http.first;
 

@@ -12,7 +12,7 @@ import { RESERVED } from '../../base/identity/index.ts';
 import { LOOPBACK, relayedListener } from './haproxy/loopback-config.ts';
 import { mapName } from './haproxy/maps.ts';
 import { type RequestRecord, SLOTS, type SocketAddress } from './engine.ts';
-import { workFolder } from './process.ts';
+import { workFolder } from '../../base/process/index.ts';
 import type { SlotDatapath } from './slot-map.ts';
 
 /** A connection of a container to a port of the host's loopback device. */

@@ -7,8 +7,7 @@
  */
 import { describeError } from '../../base/core/index.ts';
 import type { Engine, Slot } from './engine.ts';
-import { type ProxyProcess, stopProxyProcess } from './process.ts';
-import { readRecords } from './process-record.ts';
+import { type ProxyProcess, stopProxyProcess, readRecords } from '../../base/process/index.ts';
 
 export class Proxy {
   /** The folder that belongs to this engine. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { until } from '../../base/core/wait.test-support.ts';
-import { writeRecord } from './process-record.ts';
+import { writeRecord } from '../../base/process/index.ts';
 import type { Requests } from './requests.ts';
 import { HTTP, KAFKA, pauseOf, RequestsRig, TLS } from './requests.test-support.ts';
 

@@ -14,7 +14,7 @@ import {
   recordingLog,
   stoppedClock,
   temporaryFolder,
-} from './process.test-support.ts';
+} from '../../base/process/process.test-support.ts';
 import { type HttpEngine, Requests, type RequestsOptions } from './requests.ts';
 import { sourcesOf } from './interception/slot-completer.test-support.ts';
 import type { SlotDatapath } from './slot-map.ts';

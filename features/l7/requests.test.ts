@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { RequestRecord } from './engine.ts';
-import { isRunning } from './process-record.ts';
+import { isRunning } from '../../base/process/index.ts';
 import { stopProxies } from './requests.ts';
 import { HTTP, KAFKA, ownerOf, pauseOf, RequestsRig, TLS } from './requests.test-support.ts';
 import { https, KEY, recordOf } from './interception/slot-completer.test-support.ts';

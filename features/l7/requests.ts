@@ -40,8 +40,7 @@ import { findDatapathFaults, type PortsIn, type UsedProxy, withoutListeners } fr
 import type { Program } from './find-program.ts';
 import { openHaproxy } from './haproxy/index.ts';
 import { openKafka } from './kafka/engine.ts';
-import { readRecords, signal } from './process-record.ts';
-import { stopProxyProcess } from './process.ts';
+import { readRecords, signal, stopProxyProcess } from '../../base/process/index.ts';
 import { Proxy } from './proxy.ts';
 import { ExpectedNames } from './interception/expected-names.ts';
 import { asLimited } from './interception/limited.ts';

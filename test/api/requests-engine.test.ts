@@ -4,7 +4,7 @@ import { after, test } from 'node:test';
 import { Supervisor, type Task, type TaskOptions } from '../../base/core/index.ts';
 import { type Slot, TERMINATING, UNTRUSTED } from '../../features/l7/index.ts';
 import { slotOf as kafkaSlot } from '../../features/l7/kafka.test-support.ts';
-import { recordingLog } from '../../features/l7/process.test-support.ts';
+import { recordingLog } from '../../base/process/process.test-support.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { httpSide, httpSlot, pathOf, ProxyRig, SILENT, until } from './requests-rig.ts';
 import { Clients, resolved, siteSlot, weir, world } from './requests-sites-rig.ts';

@@ -25,7 +25,7 @@ import {
   stoppedClock,
   stopProxyProcess,
   temporaryFolder,
-} from '../../features/l7/process.test-support.ts';
+} from '../../base/process/process.test-support.ts';
 import { Sandbox } from '../kernel/sandbox.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 

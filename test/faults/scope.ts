@@ -56,6 +56,7 @@ export const SCOPE = {
   ],
   data: [
     'base/kvstore',
+    'base/process',
     'bpf/loader',
     'cluster/backup.ts',
     'cluster/claims/subnets.ts',

@@ -11,7 +11,7 @@ import { type api, silentLog, type Subsystem } from '../../base/core/index.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { inNetworkNamespace, Netlink, openServer, startConnecting } from '../../base/kernel/index.ts';
 import { l7Feature } from '../../features/l7/feature.ts';
-import { ManualSupervisor, readRecords, stopProxyProcess } from '../../features/l7/process.test-support.ts';
+import { ManualSupervisor, readRecords, stopProxyProcess } from '../../base/process/process.test-support.ts';
 import { End, listen, type TestServer } from '../../features/l7/sockets.test-support.ts';
 import type { ProxiedNames } from '../../features/names/index.ts';
 import type { RequestEvent } from '../../observe/index.ts';

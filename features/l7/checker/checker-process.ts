@@ -19,8 +19,8 @@ import {
   ProxyProcess,
   SHARED,
   workFolder,
-} from '../process.ts';
-import { USERS } from '../spawn-proxy.ts';
+  USERS,
+} from '../../../base/process/index.ts';
 import { CHECKER_FOLDER, probeSocket, SPOP_SOCKET } from './sockets.ts';
 
 const REPLY_MS = 5_000;

@@ -10,7 +10,7 @@ import { closeSync, constants, existsSync, fstatSync, openSync, readFileSync, re
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as yieldTurn, setTimeout as sleep } from 'node:timers/promises';
-import { workFolder } from '../process.ts';
+import { workFolder } from '../../../base/process/index.ts';
 import { ask, statistics } from './admin.ts';
 import { LOG_FILE, SOCKET } from './config.ts';
 

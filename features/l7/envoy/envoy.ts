@@ -25,8 +25,14 @@ import {
   SLOTS,
 } from '../engine.ts';
 import { connectionLimits, fileLimit } from '../limits.ts';
-import { readRecords, STOP_MS, writeRecord } from '../process-record.ts';
-import { ProxyProcess, stopProxyProcess, workFolder } from '../process.ts';
+import {
+  readRecords,
+  STOP_MS,
+  writeRecord,
+  ProxyProcess,
+  stopProxyProcess,
+  workFolder,
+} from '../../../base/process/index.ts';
 import { AccessLog, MAX_FILE_SIZE } from './access-log.ts';
 import { ask, statistics, total } from './admin.ts';
 import { envoyConfig, SOCKET, WORK } from './config.ts';

@@ -11,7 +11,7 @@
  * - A request is denied while the client is still sending its body (`bodyRules`, `DRAIN`). The client would report a
  *   broken connection instead of the 403, so HAProxy must first read and discard the body.
  */
-import { SHARED } from '../process.ts';
+import { SHARED } from '../../../base/process/index.ts';
 import { explain, note } from './causes.ts';
 import { isAtLeast } from './find.ts';
 

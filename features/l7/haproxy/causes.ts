@@ -9,7 +9,7 @@
  */
 import { REASON_NOT_TLS } from '../../../base/core/index.ts';
 import type { RequestRecord } from '../engine.ts';
-import { SHARED } from '../process.ts';
+import { SHARED } from '../../../base/process/index.ts';
 
 const CAUSES = {
   protocol: REASON_NOT_TLS,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { test } from 'node:test';
-import { SHARED } from '../process.ts';
+import { SHARED } from '../../../base/process/index.ts';
 import { Certificates } from './certificates.ts';
 import type { PemFile } from './pem.ts';
 import { Runtime } from './runtime.test-support.ts';

@@ -10,7 +10,7 @@
  * `removeOthers`. In this order, no name ever leads to a listener that lacks its certificate.
  */
 import { readdirSync, rmSync } from 'node:fs';
-import { type ProxyFiles, SHARED } from '../process.ts';
+import { type ProxyFiles, SHARED } from '../../../base/process/index.ts';
 import type { Control } from './control.ts';
 import type { PemFile } from './pem.ts';
 import type { InterceptionPlan } from './interception-plan.ts';

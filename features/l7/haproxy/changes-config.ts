@@ -13,7 +13,7 @@
  * A "site" is a group of server names whose TLS the proxy decrypts, and which have the same rules.
  */
 import { IN_QUERY } from '../../../policy/index.ts';
-import { SHARED } from '../process.ts';
+import { SHARED } from '../../../base/process/index.ts';
 import { MARK, MAX_STEPS, refusal, SINGLE, stepName, token, TOKEN } from './changes.ts';
 import { SECRETS_MAP, siteField } from './interception-maps.ts';
 

@@ -18,7 +18,7 @@
  * (`unansweredRules` in answers-config.ts).
  */
 import { CHECKER_FOLDER, SPOP_SOCKET } from '../checker/sockets.ts';
-import { SHARED } from '../process.ts';
+import { SHARED } from '../../../base/process/index.ts';
 import { listenerSocket } from './answers-config.ts';
 import {
   againSocket,

@@ -13,7 +13,7 @@
  */
 import { SLOTS } from '../engine.ts';
 import { connectionLimits, HELLO_MS, MAX_HEADERS } from '../limits.ts';
-import { SHARED } from '../process.ts';
+import { SHARED } from '../../../base/process/index.ts';
 import { DRAIN, DRAIN_RULES, IS_DRAINED, listenerSocket, unansweredRules } from './answers-config.ts';
 import { againRules, CHECK_SERVERS, IS_DETOUR } from './body-config.ts';
 import { UNREAD } from './branch.ts';

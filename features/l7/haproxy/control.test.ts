@@ -4,7 +4,7 @@ import { renameSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { until } from '../../../base/core/wait.test-support.ts';
-import { ManualSupervisor } from '../process.test-support.ts';
+import { ManualSupervisor } from '../../../base/process/process.test-support.ts';
 import { ask, busyKeys, Control, followRing, KeptControl, processId } from './control.ts';
 import { ReplacedLogs } from './replaced.ts';
 import { Runtime, serveSocket } from './runtime.test-support.ts';

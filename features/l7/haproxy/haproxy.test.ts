@@ -6,9 +6,13 @@ import { test, type TestContext } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { parseRequest } from '../../../policy/index.ts';
 import type { EngineOptions, RequestRecord, Slot } from '../engine.ts';
-import { isRunning } from '../process-record.ts';
-import { idleProcess, ManualSupervisor, recordingLog, temporaryFolder } from '../process.test-support.ts';
-import { ProxyProcess, workFolder } from '../process.ts';
+import { isRunning, ProxyProcess, workFolder } from '../../../base/process/index.ts';
+import {
+  idleProcess,
+  ManualSupervisor,
+  recordingLog,
+  temporaryFolder,
+} from '../../../base/process/process.test-support.ts';
 import { token, TOKEN } from './changes.ts';
 import { SOCKET } from './config.ts';
 import { Control } from './control.ts';

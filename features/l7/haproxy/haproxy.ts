@@ -25,8 +25,7 @@ import {
 } from '../engine.ts';
 import { checkerProcess } from '../checker/checker-process.ts';
 import { connectionLimits, fileLimit } from '../limits.ts';
-import { STOP_MS } from '../process-record.ts';
-import { ProxyProcess, SHARED, stopProxyProcess, workFolder } from '../process.ts';
+import { STOP_MS, ProxyProcess, SHARED, stopProxyProcess, workFolder } from '../../../base/process/index.ts';
 import { listHeaderUses, SecretHeaders } from '../secret-headers.ts';
 import { FAILURES_MAP, FAILURES_TEXT } from './causes.ts';
 import { Certificates } from './certificates.ts';

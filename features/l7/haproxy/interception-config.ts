@@ -24,7 +24,7 @@
  */
 import { TERMINATING } from '../engine.ts';
 import { HELLO_MS } from '../limits.ts';
-import { SHARED } from '../process.ts';
+import { SHARED } from '../../../base/process/index.ts';
 import { DRAIN_SERVER, listenerSocket, unansweredRules } from './answers-config.ts';
 import { againRules, CHECK_SERVERS, LOG_ONCE } from './body-config.ts';
 import { failureAnswers, note, refuse } from './causes.ts';

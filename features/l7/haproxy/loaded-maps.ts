@@ -12,7 +12,7 @@
  * gets its DNS answer only after that update, so it takes a shortcut of one command.
  */
 import { existsSync, readFileSync } from 'node:fs';
-import { type ProxyFiles, SHARED } from '../process.ts';
+import { type ProxyFiles, SHARED } from '../../../base/process/index.ts';
 import type { Control } from './control.ts';
 import { SLOTS_MAP } from './maps.ts';
 import { NAMES_MAP, PATTERNS_MAP } from './interception-maps.ts';

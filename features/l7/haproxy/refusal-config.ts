@@ -9,7 +9,7 @@
  */
 import type { Protocol } from '../checker/refusal.ts';
 import { CHECKER_FOLDER, REFUSAL_HEADER, REFUSAL_SOCKET } from '../checker/sockets.ts';
-import { SHARED } from '../process.ts';
+import { SHARED } from '../../../base/process/index.ts';
 import { BODY, IS_ANSWERED } from './body-config.ts';
 
 /** The name of the server, and of the backend that has it for plain HTTP. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { until } from '../../../base/core/wait.test-support.ts';
-import { ManualSupervisor } from '../process.test-support.ts';
+import { ManualSupervisor } from '../../../base/process/process.test-support.ts';
 import { ReplacedLogs } from './replaced.ts';
 import { serveSocket } from './runtime.test-support.ts';
 

@@ -13,7 +13,7 @@
 import { ENTITIES, LABEL_METHODS, SPELLINGS } from '../../../policy/index.ts';
 import { PROBLEM } from '../checker/body-text.ts';
 import { FIRST_PORT } from '../engine.ts';
-import { SHARED } from '../process.ts';
+import { SHARED } from '../../../base/process/index.ts';
 import { bodyRules, IS_DRAINED } from './answers-config.ts';
 import {
   BODY,

@@ -4,8 +4,8 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { temporaryFolder } from '../process.test-support.ts';
-import { SHARED } from '../process.ts';
+import { temporaryFolder } from '../../../base/process/process.test-support.ts';
+import { SHARED } from '../../../base/process/index.ts';
 import { Control } from './control.ts';
 
 type Command = [pattern: RegExp, run: (words: string[], payload: string) => string | void];

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { HeaderMatch } from '../../../policy/index.ts';
 import type { Slot } from '../engine.ts';
-import { idleProcess, temporaryFolder } from '../process.test-support.ts';
+import { idleProcess, temporaryFolder } from '../../../base/process/process.test-support.ts';
 import { ChangedNames, ReadPosition } from './haproxy.ts';
 import type { PemFile } from './pem.ts';
 import { SavedTlsSetup, type TlsNeeds } from './tls-setup.ts';

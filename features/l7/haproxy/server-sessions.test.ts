@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { RequestRecord } from '../engine.ts';
-import { recordingLog } from '../process.test-support.ts';
+import { recordingLog } from '../../../base/process/process.test-support.ts';
 import { recordOf } from '../interception/slot-completer.test-support.ts';
 import { Runtime } from './runtime.test-support.ts';
 import { ServerSessions } from './server-sessions.ts';

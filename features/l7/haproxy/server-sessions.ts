@@ -12,7 +12,7 @@
  */
 import { describeError } from '../../../base/core/index.ts';
 import type { EngineOptions, RequestRecord } from '../engine.ts';
-import { SHARED } from '../process.ts';
+import { SHARED } from '../../../base/process/index.ts';
 import type { Control } from './control.ts';
 import { pemDigest } from './pem.ts';
 import { CLIENTS_MAP, RULE_MAPS } from './interception-maps.ts';

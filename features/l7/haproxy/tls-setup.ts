@@ -12,8 +12,7 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFile } from '../../../base/core/index.ts';
-import { readRecords } from '../process-record.ts';
-import { workFolder } from '../process.ts';
+import { readRecords, workFolder } from '../../../base/process/index.ts';
 import type { PemFile } from './pem.ts';
 
 /** The least number of crt-lists. One name can have this many different certificates before the process must be replaced. */

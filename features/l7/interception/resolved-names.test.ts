@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { UNTRUSTED } from '../engine.ts';
-import { stoppedClock } from '../process.test-support.ts';
+import { stoppedClock } from '../../../base/process/process.test-support.ts';
 import {
   ALL,
   complete,

@@ -15,8 +15,14 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { HostError, KeyedLock, Listeners } from '../../../base/core/index.ts';
 import type { Engine, EngineOptions, RequestRecord, Slot } from '../engine.ts';
-import { hangs } from '../hang.ts';
-import { folderWithPackages, NODE, NODE_FLAGS, ProxyProcess, SHARED } from '../process.ts';
+import {
+  hangs,
+  folderWithPackages,
+  NODE,
+  NODE_FLAGS,
+  ProxyProcess,
+  SHARED,
+} from '../../../base/process/index.ts';
 import { controlSocket, RULES_FILE } from './control.ts';
 import type { FromProxy, ToProxy } from './control.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { stoppedClock } from '../process.test-support.ts';
+import { stoppedClock } from '../../../base/process/process.test-support.ts';
 import type { Failure } from './control.ts';
 import { Outcomes } from './outcomes.ts';
 

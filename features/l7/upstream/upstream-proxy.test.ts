@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { temporaryFolder } from '../process.test-support.ts';
+import { temporaryFolder } from '../../../base/process/process.test-support.ts';
 import { SyntheticAddresses } from './upstream-proxy.ts';
 
 test('each name has its own address, which survives a restart and is freed only when it is unused', (context) => {

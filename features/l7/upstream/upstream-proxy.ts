@@ -48,8 +48,15 @@ import {
 import { ConnectorDevice, type Datapath } from '../../../network/datapath/index.ts';
 import { proxyComparisons } from '../comparisons.ts';
 import type { RequestRecord } from '../engine.ts';
-import { readRecords } from '../process-record.ts';
-import { folderWithPackages, NODE, NODE_FLAGS, ProxyProcess, SHARED, stopProxyProcess } from '../process.ts';
+import {
+  readRecords,
+  folderWithPackages,
+  NODE,
+  NODE_FLAGS,
+  ProxyProcess,
+  SHARED,
+  stopProxyProcess,
+} from '../../../base/process/index.ts';
 import type { ResolvedNames } from '../interception/sources.ts';
 import {
   type ConnectorSettings,

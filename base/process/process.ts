@@ -16,9 +16,9 @@
 import { chmodSync, chownSync, existsSync, mkdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeError, Listeners, monotonicClock, findReplacedFiles } from '../../base/core/index.ts';
-import type { Supervisor, Task } from '../../base/core/index.ts';
-import { watchProcessEnd } from '../../base/kernel/index.ts';
+import { describeError, Listeners, monotonicClock, findReplacedFiles } from '../core/index.ts';
+import type { Supervisor, Task } from '../core/index.ts';
+import { watchProcessEnd } from '../kernel/index.ts';
 import { hangs } from './hang.ts';
 import { isRunning, isServing, readRecords, retire, signal, STOP_MS, untilEnded } from './process-record.ts';
 import type { ProcessRecord } from './process-record.ts';

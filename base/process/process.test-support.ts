@@ -12,8 +12,8 @@ import {
   Supervisor,
   type Task,
   type TaskOptions,
-} from '../../base/core/index.ts';
-import { processBirth } from '../../base/kernel/index.ts';
+} from '../core/index.ts';
+import { processBirth } from '../kernel/index.ts';
 import { type ProcessRecord, writeRecord } from './process-record.ts';
 
 export { ProxyProcess, type ProxyProcessOptions, stopProxyProcess } from './process.ts';

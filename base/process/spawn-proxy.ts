@@ -19,8 +19,8 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { describeError, HostError, type Log } from '../../base/core/index.ts';
-import { inNetworkNamespace, processBirth } from '../../base/kernel/index.ts';
+import { describeError, HostError, type Log } from '../core/index.ts';
+import { inNetworkNamespace, processBirth } from '../kernel/index.ts';
 import { type ProcessRecord, writeRecord } from './process-record.ts';
 
 /**

@@ -6,8 +6,8 @@
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { monotonicClock, replaceFile } from '../../base/core/index.ts';
-import { processBirth } from '../../base/kernel/index.ts';
+import { monotonicClock, replaceFile } from '../core/index.ts';
+import { processBirth } from '../kernel/index.ts';
 
 /** Time for the requests in progress when a process is stopped. */
 export const STOP_MS = 60_000;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { until } from '../../base/core/wait.test-support.ts';
+import { until } from '../core/wait.test-support.ts';
 import { isRunning, readRecords, retire, signal, untilEnded } from './process-record.ts';
 import { idleProcess, stoppedClock, temporaryFolder } from './process.test-support.ts';
 
