@@ -25,6 +25,7 @@ function needsOf(name: string): string[] {
 
 /** The orders on which safety depends, and which no type enforces. */
 const ORDERS: [promise: string, subsystem: string, needs: string[]][] = [
+  ['an outdated store changes nothing in the kernel', 'datapath', ['lost revisions of the policy']],
   ['floating addresses on devices stay closed during a restart', 'enforcement', ['floating addresses']],
   [
     'policy is in force before Docker can start a container',

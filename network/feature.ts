@@ -26,7 +26,11 @@ import { serviceRoutes } from './api/services.ts';
 import { releasePorts, restoreTcpTracking, tearDownHost } from './datapath/index.ts';
 import { guestsStatus } from './endpoint/index.ts';
 import { extensionsSubsystem } from './extensions.ts';
-import { POLICY_HISTORY_FOLDER, policyHistorySubsystem } from './policy/history/subsystem.ts';
+import {
+  lostRevisionsSubsystem,
+  POLICY_HISTORY_FOLDER,
+  policyHistorySubsystem,
+} from './policy/history/subsystem.ts';
 import { policyStatus } from './policy/status.ts';
 import { presetRoutes, presetsStatus } from './presets/views.ts';
 import { checkBackends } from './service/index.ts';
@@ -161,7 +165,7 @@ const serviceTasksSubsystem = defineSubsystem({
 });
 
 export const networkFeature: Feature<NetworkConfig> = {
-  subsystems: [networkApiSubsystem, readySubsystem, serviceTasksSubsystem],
+  subsystems: [lostRevisionsSubsystem, networkApiSubsystem, readySubsystem, serviceTasksSubsystem],
   cleanUp: removeDatapath,
   stateFiles: [POLICY_HISTORY_FOLDER],
 };

@@ -400,7 +400,7 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
   },
   {
     name: 'crashes and bad input',
-    files: 'agent-restarts bad-input interrupted kill power-cut',
+    files: 'agent-restarts bad-input interrupted kill power-cut store-faults',
     concerns:
       'agent base/core base/feature base/kvstore driver features/bridges network/subsystems network/api',
   },

@@ -3,10 +3,11 @@
  * an operation of agent/openapi.yaml, and gets its typed result or a stream of records. Failures become a CommandError
  * that tells the user what to do, such as to start the agent.
  */
-import { accessSync, constants } from 'node:fs';
+import { accessSync, constants, readFileSync } from 'node:fs';
 import type { IncomingMessage, RequestOptions } from 'node:http';
 import { basename, dirname, join } from 'node:path';
 import type { api, OperationId } from '../core/index.ts';
+import { STORE_REFUSAL_FILE } from '../core/store-refusal.ts';
 import { OPERATIONS } from '../core/operations.gen.ts';
 import { CommandError, usage } from './command-error.ts';
 import { printable } from './io.ts';
@@ -180,6 +181,9 @@ export class Client {
     if (error instanceof CommandError) return error;
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ECONNREFUSED') {
+      const refusal = storeRefusal(this.#socketPath);
+      if (refusal !== undefined)
+        return new NotRunning(`weir agent is not running at ${this.#socketPath}: ${refusal}`);
       const hint = 'start it with "sudo weir agent" or "sudo systemctl start weir"';
       return new NotRunning(`weir agent is not running at ${this.#socketPath}`, { hint });
     }
@@ -198,6 +202,15 @@ export class Client {
 
 /** No agent listens on the socket. */
 export class NotRunning extends CommandError {}
+
+/** Returns why the agent has not started with its store, if that has ended its last start. */
+function storeRefusal(socketPath: string): string | undefined {
+  try {
+    return printable(readFileSync(join(dirname(socketPath), STORE_REFUSAL_FILE), 'utf8'));
+  } catch {
+    return undefined;
+  }
+}
 
 async function readText(response: IncomingMessage): Promise<string> {
   let text = '';

@@ -49,3 +49,4 @@ export * from './credentials.ts';
 export { asciiName } from './ascii-name.ts';
 export { findReplacedFiles, replacedFilesWarning } from './replaced-files.ts';
 export { runProgram } from './run-program.ts';
+export { STORE_REFUSAL_FILE } from './store-refusal.ts';

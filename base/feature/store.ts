@@ -6,10 +6,11 @@
 import { chmodSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HostError, monotonicClock, type Subsystem } from '../core/index.ts';
-import { lockFolder } from '../kernel/index.ts';
-import { openEmbeddedStore, type Store } from '../kvstore/index.ts';
+import { HostError, monotonicClock, STORE_REFUSAL_FILE, type Subsystem } from '../core/index.ts';
+import { allocateSpace, lockFolder } from '../kernel/index.ts';
+import { type OpenedStore, openEmbeddedStore, type Store } from '../kvstore/index.ts';
 import { AUDIT_FILE, AuditLog } from './audit-log.ts';
+import { MARK_FILE, StoreAge } from './store-age.ts';
 import { defineSubsystem, type Feature } from './subsystem.ts';
 
 /** Name of the store's file in the state folder. Its journal is in the same folder. */
@@ -17,25 +18,35 @@ export const STORE_FILE = 'store.json';
 
 /**
  * The store in the state folder. Only one agent at a time can use it. Throws HostError STORE_LOCKED if another agent uses
- * the state folder.
+ * the state folder, and STORE_OUTDATED if the store has gone back in time.
  */
 export const storeSubsystem = defineSubsystem({
   name: 'store',
   needs: [],
-  open: async ({ config, log }): Promise<Subsystem & { store: Store }> => {
+  open: async ({ config, log }): Promise<Subsystem & { store: Store; storeAge: StoreAge }> => {
     mkdirSync(config.stateDir, { recursive: true });
     chmodSync(config.stateDir, 0o700);
     const lock = await afterPredecessor(() => lockState(config.stateDir));
-    try {
-      const file = join(config.stateDir, STORE_FILE);
-      const store = await openEmbeddedStore({ file, log: log.child('kvstore') });
-      const close = async (): Promise<void> => {
-        await store.close();
-        lock[Symbol.dispose]();
-      };
-      return { store, close, comparisons: [store.comparison] };
-    } catch (error) {
+    const storeAge = new StoreAge(config);
+    let store: OpenedStore | undefined;
+    const close = async (): Promise<void> => {
+      await store?.close();
       lock[Symbol.dispose]();
+    };
+    try {
+      store = await openEmbeddedStore({
+        file: join(config.stateDir, STORE_FILE),
+        log: log.child('kvstore'),
+        allocate: allocateSpace,
+        onCommit: (revision) => storeAge.mark(revision),
+      });
+      storeAge.check(store.revision);
+      storeAge.mark(store.revision);
+      const comparisons = [store.comparison, store.diskComparison];
+      return { store, storeAge, serve: () => storeAge.settle(), close, comparisons };
+    } catch (error) {
+      storeAge.noteRefusal(error);
+      await close();
       throw error;
     }
   },
@@ -90,5 +101,6 @@ export const auditLogSubsystem = defineSubsystem({
 
 export const baseFeature: Feature = {
   subsystems: [storeSubsystem, auditLogSubsystem],
+  runFiles: [MARK_FILE, STORE_REFUSAL_FILE],
   stateFiles: [`${STORE_FILE}*`, `${AUDIT_FILE}*`],
 };

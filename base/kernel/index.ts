@@ -22,6 +22,7 @@ export * from './host/accepted-socket.ts';
 export { type Datagrams, DatagramSocket } from './host/datagram-socket.ts';
 export * from './host/descriptor-store.ts';
 export { FolderChanges } from './host/folder-changes.ts';
+export { allocateSpace } from './host/disk-space.ts';
 export { lockFolder } from './host/folder-lock.ts';
 export { holdPort } from './host/held-port.ts';
 export type { HostPort } from './host/port-user.ts';

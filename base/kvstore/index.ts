@@ -12,7 +12,7 @@ import type { EtcdMembership } from './etcd/membership.ts';
 import type { Store } from './store.ts';
 
 export { openEmbeddedStore } from './embedded/embedded-store.ts';
-export type { EmbeddedStoreOptions } from './embedded/embedded-store.ts';
+export type { EmbeddedStoreOptions, OpenedStore } from './embedded/embedded-store.ts';
 export type { EtcdOptions } from './etcd/etcd-store.ts';
 export type { EtcdAlarms, EtcdMember, EtcdMembership, EtcdMemberState } from './etcd/membership.ts';
 export type { Entry, Lease, Operation, Store, Watch, WatchEvent } from './store.ts';

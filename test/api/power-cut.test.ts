@@ -160,5 +160,6 @@ test(`loses no acknowledged write in at least ${ROUNDS} power failures`, async (
     'policy-history',
     'store.json',
     'store.json.journal',
+    'store.json.revision',
   ]);
 });

@@ -1,10 +1,10 @@
 /**
- * With a full disk the agent starts, serves existing endpoints and refuses changes that it cannot store, with one
- * line. Bans and the mode of the firewall apply, and are saved later.
+ * With a full disk the agent starts, serves existing endpoints, and stores changes in the reserve of its journal. After
+ * that, it refuses them with one line. Bans and the mode of the firewall apply, and are saved later.
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, existsSync, mkdirSync, rmSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import type { api } from '../../base/core/index.ts';
@@ -20,7 +20,7 @@ const NETWORK = {
   IPv4Data: [{ AddressSpace: 'local', Pool: '10.210.1.0/24', Gateway: '10.210.1.1/24' }],
   IPv6Data: [],
 };
-const MAX_TRIES = 200;
+const MAX_TRIES = 2_000;
 const REFUSAL = /^[^\n]*write store \S*\/state\/store\.json: ENOSPC[^\n]*disk is full or damaged[^\n]*$/;
 
 /** Fills the disk. */
@@ -36,6 +36,7 @@ function fill(file: string): void {
 test('refuses changes on a full disk, starts with a full disk, and continues when there is space', async () => {
   await using place = new Place();
   const state = join(place.folder, 'state');
+  const journal = join(state, 'store.json.journal');
   mkdirSync(state);
   execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=256k', 'tmpfs', state]);
   const callPlugin = <T>(method: string, body: object): Promise<T> =>
@@ -60,8 +61,15 @@ test('refuses changes on a full disk, starts with a full disk, and continues whe
     assert.equal((await kvstore()).state, 'ok');
 
     fill(join(state, 'ballast'));
-    let refused: string | undefined;
-    for (let tries = 0; refused === undefined && tries < MAX_TRIES; tries++) refused = (await address()).Err;
+    const drift = async (): Promise<api.Component> =>
+      (await call<api.Status>(place.api, '/v1/status')).components['drift']!;
+    assert.match(
+      (await drift()).message,
+      /store\.json is full: free some space, the store has [23]\d KiB left/,
+    );
+    let [refused, stored]: [string | undefined, number] = [undefined, 0];
+    for (; refused === undefined && stored < MAX_TRIES; stored++) refused = (await address()).Err;
+    assert.ok(stored > 150, `only ${stored} addresses were stored on the full disk`);
     assert.match(refused ?? '', REFUSAL);
     const { state: health, message } = await kvstore();
     assert.equal(health, 'failure');
@@ -84,8 +92,10 @@ test('refuses changes on a full disk, starts with a full disk, and continues whe
       assert.match(String(warnings), /in force, but not saved yet.*ENOSPC/);
 
     rmSync(join(state, 'ballast'));
-    assert.match((await address()).Address ?? '', /^10\.210\.1\.\d+/);
+    assert.match((await address()).Address ?? '', /^10\.210\./);
     assert.equal((await kvstore()).state, 'ok');
+    assert.doesNotMatch((await drift()).message, /is full/);
+    assert.ok(statSync(journal).blocks * 512 - statSync(journal).size > 24 * 1024, 'the reserve is back');
     const isSaved = (): boolean =>
       ['block/a.list', 'firewall.json'].every((name) => existsSync(join(state, name)));
     await until('the ban and the mode are saved', isSaved);

@@ -352,7 +352,7 @@ test('a new host name does not open the host, and status warns until the rule is
 
 test('an empty store in place of a damaged one gets the rules of the host', async (host) => {
   await host.killAgent();
-  await sh(host, 'rm /var/lib/weir/store.json*');
+  await sh(host, 'cd /var/lib/weir; rm -r store.json* policy-history; touch store.json.accept');
   await host.agent();
   await expectSome();
   assert.match(await host.weir('policy', 'get'), /nodeSelector/);

@@ -122,6 +122,7 @@ export interface Libbpf {
 
 const LIBC = {
   flock: 'int flock(int fd, int operation)',
+  fallocate: 'int fallocate(int fd, int mode, int64_t offset, int64_t length)',
   fcntl: 'int fcntl(int fd, int command, int argument)',
   getpagesize: 'int getpagesize()',
   inotify_init1: 'int inotify_init1(int flags)',
@@ -157,6 +158,7 @@ const LIBC = {
 /** Functions of libc that Node does not provide. They return -1 on error; see `lastErrno`. */
 export interface Libc {
   flock(fd: number, operation: number): number;
+  fallocate(fd: number, mode: number, offset: number, length: number): number;
   fcntl(fd: number, command: number, argument: number): number;
   getpagesize(): number;
   inotify_init1(flags: number): number;

@@ -21,6 +21,7 @@ import { GroupCommit } from './group-commit.ts';
 import type { Decide, GroupTarget, Write } from './group-commit.ts';
 import { Journal } from './journal.ts';
 import type { Transaction } from './journal.ts';
+import type { Allocate } from './reserve.ts';
 import { SnapshotAdapter, corrupt } from './snapshot.ts';
 import type { State, Stored } from './snapshot.ts';
 import type { Entry, Lease, Operation, Store, Watch, WatchEvent } from '../store.ts';
@@ -32,6 +33,19 @@ export interface EmbeddedStoreOptions {
   /** Path of the snapshot. The journal is `<file>.journal`. The folder is created if it is missing. */
   file: string;
   log: Log;
+  /** Lets the journal reserve space for the time when the disk is full (reserve.ts). Default: it reserves none. */
+  allocate?: Allocate;
+  /** Called with the store's revision when it is durable, before any writer continues. Must not throw. */
+  onCommit?: (revision: number) => void;
+}
+
+export interface OpenedStore extends Store {
+  /** The revision of the last write. */
+  readonly revision: number;
+  /** A check for drift (base/core/drift.ts) that writes the files again if another program has deleted or changed them. */
+  readonly comparison: Comparison;
+  /** A check that warns while the disk is full, and fills the reserve when there is space again. */
+  readonly diskComparison: Comparison;
 }
 
 /**
@@ -48,12 +62,9 @@ const LARGE_JSON = 64 * 1024;
 /**
  * Opens the store, or creates it if there is none. Rejects with STORE_CORRUPT, STORE_VERSION or STORE_UNREADABLE, and with
  * STORE_WRITE if a new store cannot be written. Never replaces a damaged store by an empty one. Opening an existing store
- * writes nothing, so it works on a full disk. Its `comparison` is a check for drift (base/core/drift.ts), which writes the
- * files again if another program has deleted or changed them.
+ * writes nothing, so it works on a full disk.
  */
-export async function openEmbeddedStore(
-  options: EmbeddedStoreOptions,
-): Promise<Store & { comparison: Comparison }> {
+export async function openEmbeddedStore(options: EmbeddedStoreOptions): Promise<OpenedStore> {
   const { file, log } = options;
   await mkdir(path.dirname(file), { recursive: true, mode: 0o700 });
   let journal: Journal | undefined;
@@ -62,14 +73,14 @@ export async function openEmbeddedStore(
     const database = new Low<State>(adapter, { revision: 0, entries: new Map() });
     await database.read();
     const isNew = adapter.size === 0;
-    const opened = await Journal.open(`${file}.journal`, isNew);
+    const opened = await Journal.open(`${file}.journal`, isNew, options.allocate);
     journal = opened.journal;
     if (isNew) await create(file, database);
     if (opened.tornBytes > 0)
       log.warn('removed an incomplete write from the journal', { file, bytes: opened.tornBytes });
     replay(file, database.data, opened.transactions);
     deleteLeased(database.data);
-    return new EmbeddedStore({ file, adapter, database, journal, log });
+    return new EmbeddedStore({ ...options, adapter, database, journal });
   } catch (error) {
     await journal?.close();
     throw error;
@@ -114,15 +125,13 @@ function replay(file: string, state: State, transactions: Transaction[]): void {
   }
 }
 
-interface Parts {
-  file: string;
+interface Parts extends EmbeddedStoreOptions {
   adapter: SnapshotAdapter;
   database: Low<State>;
   journal: Journal;
-  log: Log;
 }
 
-class EmbeddedStore implements Store, GroupTarget {
+class EmbeddedStore implements OpenedStore, GroupTarget {
   readonly #parts: Parts;
   readonly #group: GroupCommit;
   readonly #watchers: Watchers;
@@ -141,6 +150,23 @@ class EmbeddedStore implements Store, GroupTarget {
 
   get state(): State {
     return this.#parts.database.data;
+  }
+
+  get revision(): number {
+    return this.state.revision;
+  }
+
+  get diskComparison(): Comparison {
+    const { file, journal } = this.#parts;
+    const differences = (): string[] => {
+      journal.refill();
+      const left = journal.spaceOnFullDisk;
+      if (left === undefined) return [];
+      return [
+        `the disk of ${file} is full: free some space, the store has ${Math.floor(left / 1024)} KiB left`,
+      ];
+    };
+    return { name: 'the space for the store', differences };
   }
 
   get comparison(): Comparison {
@@ -254,6 +280,7 @@ class EmbeddedStore implements Store, GroupTarget {
   }
 
   async committed(transactions: Transaction[]): Promise<void> {
+    this.#parts.onCommit?.(this.revision);
     this.#watchers.publish(
       transactions.flatMap(({ revision, writes }) =>
         writes.map(([key, stored]) => toChange(key, stored, revision)),

@@ -13,6 +13,7 @@ import type { FileHandle } from 'node:fs/promises';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { syncFolder } from '../../core/index.ts';
+import { type Allocate, Reserve } from './reserve.ts';
 import type { Stored } from './snapshot.ts';
 import { corrupt } from './snapshot.ts';
 
@@ -30,13 +31,15 @@ export interface Transaction {
 
 export class Journal {
   readonly file: string;
+  readonly #reserve: Reserve;
   #handle: FileHandle;
   #size: number;
   /** Whether a failed append may have left bytes after `size`. */
   #dirty = false;
 
-  private constructor(file: string, handle: FileHandle, size: number) {
+  private constructor(file: string, handle: FileHandle, size: number, allocate: Allocate) {
     this.file = file;
+    this.#reserve = new Reserve(file, allocate);
     this.#handle = handle;
     this.#size = size;
   }
@@ -48,14 +51,16 @@ export class Journal {
   static async open(
     file: string,
     isNew: boolean,
+    allocate: Allocate = () => false,
   ): Promise<{ journal: Journal; transactions: Transaction[]; tornBytes: number }> {
     const handle = await openFile(file, isNew);
     try {
       const bytes = await handle.readFile();
       if (isNew && bytes.length > 0) throw corrupt(file, 'the journal exists, but the store file is missing');
       const { transactions, size } = parseLines(file, bytes);
-      const journal = new Journal(file, handle, size);
+      const journal = new Journal(file, handle, size, allocate);
       if (size < bytes.length) await journal.#rewind();
+      journal.refill();
       return { journal, transactions, tornBytes: bytes.length - size };
     } catch (error) {
       await handle.close();
@@ -72,6 +77,16 @@ export class Journal {
   get isLost(): boolean {
     const found = statSync(this.file, { throwIfNoEntry: false });
     return found?.ino !== fstatSync(this.#handle.fd).ino || found.size < this.#size;
+  }
+
+  /** The bytes that are left in the reserve if the disk is full; otherwise undefined. */
+  get spaceOnFullDisk(): number | undefined {
+    return !this.isLost && this.#reserve.isDiskFull ? this.#reserve.left(this.#handle.fd) : undefined;
+  }
+
+  /** Allocates the reserve again, if a part of it is used and the disk has space. */
+  refill(): void {
+    this.#reserve.refill(this.#handle.fd, this.#size);
   }
 
   /** Reopens the journal's path and empties the file. Call it after a snapshot was written. */
@@ -96,6 +111,7 @@ export class Journal {
       throw error;
     }
     this.#size += line.length;
+    this.refill();
   }
 
   /** Empties the journal after a snapshot. After a crash in between, replay skips the old revisions. */
@@ -112,6 +128,7 @@ export class Journal {
   async #rewind(): Promise<void> {
     this.#dirty = true;
     await this.#handle.truncate(this.#size);
+    this.refill(); // truncating has freed the reserve
     await this.#handle.datasync();
     this.#dirty = false;
   }

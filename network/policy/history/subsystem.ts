@@ -3,13 +3,27 @@ import { join } from 'node:path';
 import type { Task } from '../../../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../../../base/feature/index.ts';
 import { clusterSubsystem } from '../../../cluster/feature.ts';
+import { datapathSubsystem } from '../../subsystems/datapath.ts';
 import { policySubsystem, rollbackSubsystem } from '../../subsystems/policy.ts';
 import { PolicyHistory } from './history.ts';
+import { restoreLostRevisions } from './lost-revisions.ts';
 
 /** Name of the folder in the state folder. */
 export const POLICY_HISTORY_FOLDER = 'policy-history';
 /** The time between attempts, and the time that another host gets to publish its revision itself. */
 const WAIT_MS = 2_000;
+
+/** Ends a start with an outdated store while the kernel is unchanged. */
+export const lostRevisionsSubsystem = defineSubsystem({
+  name: 'lost revisions of the policy',
+  needs: [storeSubsystem, clusterSubsystem],
+  precedes: [datapathSubsystem],
+  open: async ({ config, log, store, storeAge, cluster }) => {
+    const [folder, isClustered] = [join(config.stateDir, POLICY_HISTORY_FOLDER), cluster !== undefined];
+    await restoreLostRevisions({ folder, store, storeAge, isClustered, log: log.child('policy') });
+    return {};
+  },
+});
 
 export const policyHistorySubsystem = defineSubsystem({
   name: 'history of the policy',
