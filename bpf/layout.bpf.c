@@ -89,6 +89,7 @@ EXPORT(enum, ct_flag);
 EXPORT(enum, ct_path);
 EXPORT(enum, ct_way);
 EXPORT(enum, ct_attempt);
+EXPORT(enum, passthrough);
 EXPORT(enum, edge_flag);
 EXPORT(enum, stack_tag);
 EXPORT(enum, event_type);

@@ -480,11 +480,12 @@ export interface CtEntry {
   isRelayed: number;
   way: number;
   attempt: number;
+  bypass: number;
   clientPort: number;
   natDevice: number;
 }
 export const ctEntrySize = 160;
-export const ctEntryOffset = { expires: 0, generation: 4, sourceIdentity: 8, destinationIdentity: 12, sourceEndpoint: 16, destinationEndpoint: 18, natPort: 20, frontendPort: 22, stamp: 24, epoch: 28, low: 32, high: 48, frontend: 64, natAddress: 80, node: 96, expected: 112, handshake: 116, repliedAt: 120, serial: 124, link: 128, backend: 132, egressSet: 134, ingressSet: 136, flags: 138, path: 139, answered: 140, initiatorClosed: 141, responderClosed: 142, isVirtual: 143, isRelayed: 144, way: 145, attempt: 146, clientPort: 154, natDevice: 156 } as const;
+export const ctEntryOffset = { expires: 0, generation: 4, sourceIdentity: 8, destinationIdentity: 12, sourceEndpoint: 16, destinationEndpoint: 18, natPort: 20, frontendPort: 22, stamp: 24, epoch: 28, low: 32, high: 48, frontend: 64, natAddress: 80, node: 96, expected: 112, handshake: 116, repliedAt: 120, serial: 124, link: 128, backend: 132, egressSet: 134, ingressSet: 136, flags: 138, path: 139, answered: 140, initiatorClosed: 141, responderClosed: 142, isVirtual: 143, isRelayed: 144, way: 145, attempt: 146, bypass: 147, clientPort: 154, natDevice: 156 } as const;
 export function decodeCtEntry(bytes: Buffer, at = 0): CtEntry {
   return {
     expires: bytes.readUInt32LE(at),
@@ -519,6 +520,7 @@ export function decodeCtEntry(bytes: Buffer, at = 0): CtEntry {
     isRelayed: bytes.readUInt8(at + 144),
     way: bytes.readUInt8(at + 145),
     attempt: bytes.readUInt8(at + 146),
+    bypass: bytes.readUInt8(at + 147),
     clientPort: bytes.readUInt16BE(at + 154),
     natDevice: bytes.readUInt32LE(at + 156),
   };
@@ -556,6 +558,7 @@ export function encodeCtEntry(value: CtEntry, bytes: Buffer = Buffer.alloc(160),
   bytes.writeUInt8(value.isRelayed, at + 144);
   bytes.writeUInt8(value.way, at + 145);
   bytes.writeUInt8(value.attempt, at + 146);
+  bytes.writeUInt8(value.bypass, at + 147);
   bytes.writeUInt16BE(value.clientPort, at + 154);
   bytes.writeUInt32LE(value.natDevice, at + 156);
   return bytes;
@@ -1691,6 +1694,12 @@ export const CtAttempt = {
   ATTEMPT_OVER: 0,
   ATTEMPT_WAITING: 1,
   ATTEMPT_UNREACHABLE: 2,
+} as const;
+
+/** enum passthrough */
+export const Passthrough = {
+  PASSTHROUGH_NAMES: 1,
+  PASSTHROUGH_DENIALS: 2,
 } as const;
 
 /** enum edge_flag */

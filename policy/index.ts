@@ -125,7 +125,7 @@ export {
   treatName,
   passthroughFilter,
 } from './requests/server-name.ts';
-export { exampleName, hostPattern, selectsName } from './resolve/dns-name.ts';
+export { commonSelectors, exampleName, hostPattern, selectsName } from './resolve/dns-name.ts';
 export { bindingProblem, secretProblem, type SecretUse } from './secret-use.ts';
 export { type ProjectClash, projectClash } from './declared/project-clash.ts';
 export { checkOtherKeys } from './declared/label-keys.ts';

@@ -222,7 +222,11 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
     files: 'bridges',
     concerns: 'bpf features/bridges driver/files network/endpoint',
   },
-  { name: 'a protected year', files: 'protect-year', concerns: 'features/protect features/suggest' },
+  {
+    name: 'a protected year',
+    files: 'protect-connections protect-year',
+    concerns: 'bpf/lib/l7 features/l7 features/protect features/suggest',
+  },
   { name: 'settings of dockerd', files: 'dockerd-settings', concerns: 'driver ipam network/datapath/stack' },
   { name: 'web page', files: 'ui page-decisions', concerns: 'ui features/page observe/query' },
   { name: 'Compose stacks', files: 'stacks/*', concerns: 'driver features/bridges ipam network/endpoint' },

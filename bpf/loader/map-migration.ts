@@ -44,6 +44,7 @@ const STATE = [
   'weir_ipcache',
   'weir_request',
   'weir_released',
+  'weir_passthrough',
   'weir_former',
   'weir_checksum',
   'weir_slot',

@@ -165,6 +165,7 @@ export class RequestsRig {
       ...{ datapath, redirect: datapath.redirect, supervisor, log, folder, recordsValues: false, threads: 1 },
       http: { name: 'haproxy', open: this.http.open, ...http },
       kafka: this.kafka.open,
+      hasConnections: () => false,
       portsIn: () => {
         const numbers = [...this.http.slots, ...this.kafka.slots].map(({ number }) => number);
         return new Set(numbers.filter((each) => !this.closed.has(each)).map((each) => FIRST_PORT + each));

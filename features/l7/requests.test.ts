@@ -245,6 +245,20 @@ test('a proxy ends five seconds after its last rule, and the namespace after the
   assert.deepEqual([datapath.redirect.path, datapath.released.size], [undefined, 0]);
 });
 
+test('a proxy without rules runs until the connections of its removed rules have ended', async (context) => {
+  const rig = new RequestsRig(context);
+  let isBusy = true;
+  await rig.start({ hasConnections: () => isBusy });
+  await rig.datapath.enforce({ 1: HTTP, 3: KAFKA });
+  rig.datapath.released.add(1);
+  await rig.datapath.enforce({});
+  await rig.after(3_600_000);
+  assert.deepEqual([rig.http.state, rig.kafka.state], ['serving', 'stopped']);
+  isBusy = false;
+  await rig.after(1);
+  assert.equal(rig.http.state, 'stopped');
+});
+
 test('a proxy that still finishes its requests is killed when a new rule needs its listeners', async (context) => {
   const rig = new RequestsRig(context);
   await rig.start();

@@ -36,6 +36,7 @@ import { type RequestRedirect } from '../../network/datapath/index.ts';
 import { type ProxyLimits, type RequestKind, secretBindings } from '../../policy/index.ts';
 import { proxyComparisons } from './comparisons.ts';
 import { type Engine, type EngineOptions, type RequestRecord, type Slot, SLOTS } from './engine.ts';
+import { hasEstablished } from './established.ts';
 import { findDatapathFaults, type PortsIn, type UsedProxy, withoutListeners } from './faults.ts';
 import type { Program } from './find-program.ts';
 import { openHaproxy } from './haproxy/index.ts';
@@ -95,6 +96,8 @@ export interface RequestsOptions extends InterceptionSources {
   kafka?: HttpEngine['open'];
   /** Lists the listening ports. By default, it reads them from the kernel. */
   portsIn?: PortsIn;
+  /** Returns whether a proxy's process has open connections. By default, it asks the kernel. */
+  hasConnections?: (pid: number) => boolean;
   /** The parent folder of the engines' folders. It outlasts the agent, but not a reboot. */
   folder: string;
   /** Whether the records of requests contain the values of headers and queries. */
@@ -536,12 +539,19 @@ export class Requests {
     return name === 'http' && this.#options.expectsInterception?.() === true;
   }
 
+  /** Returns whether a proxy may still carry connections whose rules were removed. They would end with it. */
+  #isDraining(name: EngineName): boolean {
+    const { hasConnections = hasEstablished } = this.#options;
+    const pid = this.#assignedTo(name).length > 0 ? this.#proxies[name].pid : undefined;
+    return pid !== undefined && hasConnections(pid);
+  }
+
   /** Stops the proxies that no rule needs, and removes the namespace after the last one. */
   async #stopIdleProxies(): Promise<void> {
     const { datapath, redirect } = this.#options;
     for (const name of ENGINE_NAMES) {
       const isIdle = !this.#isNeeded(name) && monotonicClock.now() - this.#usedAt[name] > LINGER_MS;
-      if (isIdle && this.#proxies[name].isOpen) this.#stop(name);
+      if (isIdle && this.#proxies[name].isOpen && !this.#isDraining(name)) this.#stop(name);
     }
     const isGone = ({ isOpen, pid }: Proxy): boolean => !isOpen && pid === undefined;
     if (redirect.path === undefined || !Object.values(this.#proxies).every(isGone)) return;

@@ -17,6 +17,7 @@ const COPIED = [
     'policy',
     'request',
     'released',
+    'passthrough',
     'former',
     'ipcache',
     'endpoint',

@@ -101,6 +101,15 @@ enum ct_path {
 	CT_NEEDS_ENCRYPTION = 128,
 };
 
+/* Whether a TCP connection to the world may stay outside the L7 proxy (`bypass_update` in l7/legs.h). */
+enum ct_bypass {
+	BYPASS_NONE = 0,
+	/* No rule restricts its client. */
+	BYPASS_FREE = 1,
+	/* Its client has got a check of server names since. A SYN begins another connection, which gets that check. */
+	BYPASS_KEPT = 2,
+};
+
 /* Who forwards a connection between a container and a machine outside, and translates its addresses. */
 enum ct_way {
 	/* The programs forward and translate it, and it bypasses the host's network stack (`host-routing: direct`). */
@@ -244,7 +253,9 @@ struct ct_entry {
 	__u8 way;
 	/* A value of enum ct_attempt. */
 	__u8 attempt;
-	__u8 unused[7];
+	/* A value of enum ct_bypass. */
+	__u8 bypass;
+	__u8 unused[6];
 	/*
 	 * If the initiator's source port was replaced, because another connection had the same key (remap.h): its
 	 * original port. The key then has the replacement. Else 0.

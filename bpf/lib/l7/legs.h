@@ -85,13 +85,23 @@ __noinline int slot_find(void)
 }
 
 /*
- * Returns the set that one side of an open connection uses from now on. That is `now`, the set of the policy in force.
- * But if the side no longer has L7 rules, it keeps `before` while that set is in weir_released: the proxy then lets all
- * requests pass, and the connection does not break.
+ * Returns the set that one side of an open connection uses from now on. That is `now`, the set of the policy in force,
+ * unless `now` has nothing left to check on it. The connection then keeps `before`, and does not break. For that,
+ * `before` must restrict it no longer: it is in weir_released, or has only read the handshake. A new denial ends the
+ * connection, unless it cannot be for its name. As a global function, it is verified once.
  */
-static __always_inline __u16 set_keep(__u32 before, __u16 now)
+__noinline int set_keep(__u32 before, __u32 now)
 {
-	return !now && before && bpf_map_lookup_elem(&weir_released, &before) ? before : now;
+	const __u32 *released;
+	__u32 check;
+
+	if (!before || before == now)
+		return now;
+	released = bpf_map_lookup_elem(&weir_released, &before);
+	check = set_passthrough(now);
+	if (!now || check == PASSTHROUGH_NAMES)
+		return released || set_passthrough(before) ? before : now;
+	return check == PASSTHROUGH_DENIALS && released && *released ? before : now;
 }
 
 /*
@@ -139,6 +149,41 @@ __noinline int sets_find(void)
 	context->l7.sets.egress = egress;
 	context->l7.sets.ingress = ingress;
 	return egress || ingress;
+}
+
+static __always_inline bool is_syn(const struct packet *packet)
+{
+	return !packet->is_error && (packet->tcp_flags & TCP_FLAG_SYN_BIT);
+}
+
+/*
+ * Lets a connection stay outside the proxy when its client gets a check of server names, as by `weir protect --enforce`.
+ * The proxy could only reset it, because its handshake is over. The connection must be established, and must have been
+ * allowed because no rule restricted its client. Call it after `flow_decide` and `sets_find`. It updates `bypass` in
+ * `scratch.entry`.
+ */
+__noinline int bypass_update(void)
+{
+	struct context *context = context_get();
+	struct ct_entry *entry;
+	bool was_free;
+
+	if (!context || context->packet.tuple.protocol != IPPROTO_TCP)
+		return 0;
+	entry = &context->scratch.entry;
+	/* The agent adds the connections that are older than the rules on Docker's bridges without a generation. */
+	was_free = (entry->bypass || !entry->generation) && entry->answered && !is_syn(&context->packet);
+	entry->bypass = BYPASS_NONE;
+	if (!identity_is_world(responder_of(context)->identity) || context->l7.sets.ingress)
+		return 0;
+	if (!context->l7.sets.egress) {
+		if (!context->policy.verdict.rule && !context->policy.audited)
+			entry->bypass = BYPASS_FREE;
+	} else if (was_free && set_passthrough(context->l7.sets.egress) == PASSTHROUGH_NAMES) {
+		context->l7.sets.egress = 0;
+		entry->bypass = BYPASS_KEPT;
+	}
+	return 0;
 }
 
 /*

@@ -38,7 +38,8 @@ struct {
 } weir_request SEC(".maps");
 
 /*
- * Sets whose rules were removed. Their connections stay with the proxy, which lets all requests pass.
+ * Sets whose rules were removed. Their connections stay with the proxy, which lets all requests pass. The value is 1 if
+ * the set has allowed no name that a set in force denies.
  * @map sets of L7 rules that were removed from the policy, but whose open connections still pass the proxy | agent |
  * copied
  */
@@ -49,6 +50,21 @@ struct {
 	__type(key, __u32);
 	__type(value, __u32);
 } weir_released SEC(".maps");
+
+/* What a set checks that only reads the server name of a TLS handshake. */
+enum passthrough {
+	PASSTHROUGH_NAMES = 1,	 /* it allows some names, and other protocols */
+	PASSTHROUGH_DENIALS = 2, /* it also or only denies some names */
+};
+
+/* @map sets of L7 rules that only read the server name of a TLS handshake → what they check | agent | copied */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 2048);
+	__type(key, __u32);
+	__type(value, __u32); /* enum passthrough */
+} weir_passthrough SEC(".maps");
 
 /*
  * `weir allow` gives a container a new identity. Its older connections keep the egress sets of the former identity,
@@ -84,6 +100,14 @@ struct {
 	__type(key, struct slot_key);
 	__type(value, __u32);
 } weir_slot SEC(".maps");
+
+/* Returns the `enum passthrough` of a set, or 0 if it does more than that. */
+static __always_inline __u32 set_passthrough(__u32 set)
+{
+	const __u32 *kind = bpf_map_lookup_elem(&weir_passthrough, &set);
+
+	return kind ? *kind : 0;
+}
 
 static __always_inline const struct request_entry *request_entry_of(struct policy_key *key, __u32 peer)
 {

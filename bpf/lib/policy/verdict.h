@@ -65,6 +65,7 @@ static __always_inline int flow_permit(struct context *context)
 	if (reason)
 		return reason;
 	sets_find();
+	bypass_update();
 	return leg_place(context);
 }
 
@@ -174,6 +175,7 @@ static __always_inline bool ct_is_valid(const struct ct_entry *entry, struct con
 	       entry->destination_identity == responder->identity && entry->source_endpoint == initiator->endpoint &&
 	       entry->destination_endpoint == responder->endpoint && !is_internal(initiator, responder) &&
 	       ct_is_audited(entry, context, initiator, responder) &&
+	       !(entry->bypass == BYPASS_KEPT && is_syn(&context->packet)) &&
 	       (!(entry->path & CT_NEEDS_ENCRYPTION) || flow_is_encrypted());
 }
 

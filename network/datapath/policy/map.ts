@@ -34,7 +34,7 @@ import { GENERATIONS, toMapKey } from './policy-key.ts';
 import type { FormerPeers, NextPolicy } from './renumber.ts';
 import { RequestMap } from './request-map.ts';
 
-type PolicyMaps = Pick<Maps, 'policy' | 'config' | 'request' | 'released'>;
+type PolicyMaps = Pick<Maps, 'policy' | 'config' | 'request' | 'released' | 'passthrough'>;
 
 const NO_REQUESTS: NextPolicy = { subjects: new Map(), hasPeer: () => false };
 /** Delay before the old generation is deleted. A packet that still uses it is finished long before. */

@@ -28,6 +28,7 @@ import {
   interceptsMore,
 } from '../../../policy/index.ts';
 import type { Distance, RequestFilter, RequestKey, Resolution, TlsFilter } from '../../../policy/index.ts';
+import { leavesOnlyDenials } from './passthrough-sets.ts';
 import {
   allEntries,
   tableEntries,
@@ -84,7 +85,7 @@ export function renumber(
 ): Numbering & { released: number[] } {
   const pendingFilters = pendingTable(next);
   const oldPositions = findOldPositions(before.table, pendingFilters, next);
-  const released = [...oldPositions].filter(([, ofSet]) => isReleased(ofSet, next)).map(([set]) => set);
+  const released = findReleased(before, oldPositions, pendingFilters, next);
   for (const set of released) oldPositions.delete(set);
   const sets = keepUnchanged(oldPositions, before.sets);
   // The proxy learns of a change later than the datapath. So only unchanged sets are shared with further positions.
@@ -145,11 +146,30 @@ function findOldPositions(
 }
 
 /**
- * Whether an old set is no longer needed: some of its positions have lost their filter, and the others are denied now.
+ * Returns the old sets that are no longer needed: some of their positions have lost their restriction, and the others are
+ * denied now. That includes the positions of addresses that have lost their identity together with their rule, as those
+ * of a DNS name do when `weir protect` learns again.
  */
-function isReleased(oldPositions: readonly OldPosition[], next: NextPolicy): boolean {
-  if (oldPositions.every(({ pending }) => pending !== undefined)) return false;
-  return !oldPositions.some((each) => each.pending !== undefined && isAllowed(each, next));
+function findReleased(
+  before: Numbering,
+  oldPositions: ReadonlyMap<number, OldPosition[]>,
+  pendingFilters: PendingTable,
+  next: NextPolicy,
+): number[] {
+  const isLifted = (set: number, pending: PendingFilter | undefined): boolean =>
+    pending === undefined || leavesOnlyDenials(before.sets.get(set), pending.filter);
+  const lifted = new Set<number>();
+  for (const [set, ofSet] of oldPositions)
+    if (ofSet.some(({ pending }) => isLifted(set, pending))) lifted.add(set);
+  for (const [subject, key] of allEntries(before.table)) {
+    if (key.far === 0 || lifted.has(key.far) || !isOutside(key.peer) || next.hasPeer(key.peer)) continue;
+    const position: Position = { subject, key, distance: 'far' };
+    if (isLifted(key.far, valueAt(pendingFilters, position)) && isAllowed(position, next))
+      lifted.add(key.far);
+  }
+  return [...lifted].filter(
+    (set) => !oldPositions.get(set)?.some((each) => !isLifted(set, each.pending) && isAllowed(each, next)),
+  );
 }
 
 /**

@@ -27,6 +27,7 @@ import {
   type RequestKey,
 } from '../../../policy/index.ts';
 import { countMeshEntries, type PeerTable } from './mesh-room.ts';
+import { escapesDenials, writePassthroughSets } from './passthrough-sets.ts';
 import { fromMapKey, GENERATIONS, toMapKey } from './policy-key.ts';
 import { type FormerPeers, type NextPolicy, type Numbering, renumber } from './renumber.ts';
 import {
@@ -68,15 +69,18 @@ export interface Added {
   formerPeers?: FormerPeers | undefined;
 }
 
+type RequestMaps = Pick<Maps, 'request' | 'released' | 'passthrough'>;
 type SubjectEntry = readonly [subject: number, entry: SetEntry];
 
 export class RequestMap implements RequestSets, PeerTable {
   readonly onChanged = new Listeners();
-  readonly #maps: Pick<Maps, 'request' | 'released'>;
+  readonly #maps: RequestMaps;
   readonly #numbers = new SetNumbers();
   #table: RequestTable = new Map();
   #sets = new Map<number, RequestFilter>();
   #released: Set<number>;
+  /** The last filter of each released set, if this process has known it. */
+  #releasedFilters = new Map<number, RequestFilter | undefined>();
   #size = 0;
   #pairs: SetPair[] = [];
   /** Whether the map contains the entries of an earlier process. */
@@ -85,7 +89,7 @@ export class RequestMap implements RequestSets, PeerTable {
   /** The state at the last `onChanged`, as text to compare with. */
   #announced: string[] = [];
 
-  constructor(maps: Pick<Maps, 'request' | 'released'>) {
+  constructor(maps: RequestMaps) {
     this.#maps = maps;
     this.#released = new Set([...maps.released.entries()].map(([set]) => set).toSorted((a, b) => a - b));
   }
@@ -159,18 +163,26 @@ export class RequestMap implements RequestSets, PeerTable {
     const after = renumber(before, next, () => this.#newSet(taken));
     const entries = allEntries(after.table);
     const released = [...this.#released, ...after.released].slice(-MAX_RELEASED);
+    const filters = new Map(
+      released.map((set) => [set, before.sets.get(set) ?? this.#releasedFilters.get(set)]),
+    );
     this.requireSpace(entries.length);
     try {
-      this.#maps.released.setAll(released.map((set) => [set, 0]));
+      this.#maps.released.setAll(
+        Array.from(filters, ([set, filter]) => [set, Number(escapesDenials(filter, after.sets.values()))]),
+      );
+      writePassthroughSets(this.#maps.passthrough, after.sets);
       this.#write(current + 1, entries);
       activate();
     } catch (error) {
       this.#delete(current + 1, entries);
       this.#maps.released.deleteAll(after.released);
+      writePassthroughSets(this.#maps.passthrough, before.sets);
       throw error;
     }
     this.#maps.released.deleteAll([...this.#released].filter((set) => !released.includes(set)));
     this.#released = new Set(released);
+    this.#releasedFilters = filters;
     this.#isInherited = false;
     this.#setState(after, entries.length);
   }
@@ -187,6 +199,7 @@ export class RequestMap implements RequestSets, PeerTable {
       entry,
     ]);
     try {
+      if (sets.size > this.#sets.size) writePassthroughSets(this.#maps.passthrough, sets);
       this.#write(generation, entries);
       allow();
     } catch (error) {
