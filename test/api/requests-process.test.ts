@@ -192,13 +192,14 @@ test('limits the connections of one address and of one slot, and serves the othe
       if ((await talks.at(-1)?.status('GET /')) !== 200) return count;
     }
   };
-  const more = [4, 5, 6, 7].map((host) => `10.1.0.${host}`);
-  for (const address of more) spawnSync('ip', ['address', 'add', `${address}/24`, 'dev', 'eth0']);
+  const second = '10.1.0.4';
+  spawnSync('ip', ['address', 'add', `${second}/24`, 'dev', 'eth0']);
   await rig.engine.stop(); // ends the connections of other tests
   await rig.engine.apply([httpSlot(SLOT, {}), httpSlot(OTHER, {})]);
   const counts: number[] = [];
-  for (const address of [CLIENT, ...more]) counts.push(await fill(SLOT, address));
-  assert.deepEqual([counts, await fill(OTHER, OTHER_CLIENT)], [[6, 6, 6, 6, 3], 6]);
+  for (const address of [CLIENT, second]) counts.push(await fill(SLOT, address));
+  talks.push(rig.connect(OTHER, OTHER_CLIENT));
+  assert.deepEqual([counts, await talks.at(-1)?.status('GET /')], [[40, 6], 200]);
   await until('the report', () => /refuses connections of 10\./.test(rig.engine.problem ?? ''));
   for (const talk of talks) talk.socket.destroy();
   await until('a free connection', async () => (await rig.connect(SLOT).status('GET /')) === 200);

@@ -248,7 +248,8 @@ test('counts an opened connection twice for the limit of its address, and limits
       if ((await talk?.status('GET /', HOST)) !== 200) return count;
     }
   };
-  assert.deepEqual([await fill(CLIENT), await fill(OTHER_CLIENT)], [3, 3]);
+  assert.equal(await fill(CLIENT), 20);
+  assert.equal(await (await clients.talk(SLOT, a.name, {}, OTHER_CLIENT)).status('GET /', HOST), 200);
   clients.close();
   // The proxy can still refuse a connection after its handshake. It sends its settings only to one that it admits.
   const admitted = async () => {
@@ -257,7 +258,7 @@ test('counts an opened connection twice for the limit of its address, and limits
     return opened.destroyed ? undefined : opened;
   };
   const session = await until('a free connection', () => admitted().catch(() => undefined));
-  const held = Array.from({ length: 6 }, () => session.request({ ':method': 'POST', ':path': '/stream' }));
+  const held = Array.from({ length: 40 }, () => session.request({ ':method': 'POST', ':path': '/stream' }));
   for (const stream of held) stream.on('error', () => undefined).resume();
   assert.equal(await statusOf(session), 429);
   for (const stream of held) stream.end();

@@ -4,6 +4,9 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { after } from 'node:test';
 import { connect, type TLSSocket } from 'node:tls';
+// past the index: only the proxies' configurations use the limits
+import { connectionLimits, fileLimit } from '../../features/l7/limits.ts';
+import { statusOf } from './api.ts';
 import { allAdmitted } from './bridge-lab.ts';
 import { importLabImage } from './containers.ts';
 import { DRIVERS } from './driver.ts';
@@ -20,6 +23,7 @@ import { dial, placeOf } from './sockets.ts';
 const SERVICES = { plain: [], own: DRIVERS };
 /** The proxy lingers for five seconds after its last rule. */
 const BEYOND_LINGER_MS = 8_000;
+const LANES = 16;
 
 let lan: Lan;
 let pair: KeyPair;
@@ -124,6 +128,33 @@ test('connections that are idle through --for and its end continue, also after a
   await host.killAgent();
   await host.agent();
   await enforce(host);
+});
+
+test('a learned name carries as many open connections of one container as its limit says', async (host, context) => {
+  // The limit of files of this machine can make that fewer than 10,000.
+  const { client } = connectionLimits(fileLimit());
+  context.diagnostic(`${client} connections`);
+  for (const service of Object.keys(SERVICES)) {
+    const own = [...open.keys()].filter((title) => title.startsWith(service)).length;
+    const sockets: TLSSocket[] = [];
+    const lane = async (count: number): Promise<void> => {
+      for (let done = 0; done < count; done++) sockets.push(await handshake(host, service, 'api.example'));
+    };
+    try {
+      await Promise.all(
+        Array.from({ length: LANES }, (_, at) => lane(Math.floor((client - own + at) / LANES))),
+      );
+      for (const socket of sockets) assert.ok(await answers(socket));
+      await assert.rejects(lane(own + 1));
+      await eventually(async () =>
+        assert.match((await statusOf(host)).components['requests']!.message, /refuses connections of/),
+      );
+    } finally {
+      for (const socket of sockets) socket.destroy();
+    }
+    assert.deepEqual(await ended(), []);
+    await eventually(async () => assert.equal((await statusOf(host)).components['requests']!.state, 'ok'));
+  }
 });
 
 test('the proxy ends with the last connection of removed rules', async (host) => {
