@@ -236,6 +236,7 @@ export {
 } from './requests/denials.ts';
 export { BODY_HEADER } from './requests/http.ts';
 export { addressDenials, nameDenials } from './resolve/decide-name.ts';
+export { isServicePeer, servicePeer } from './resolve/service-peer.ts';
 export { PUBLIC_NAMES } from './resolve/dns-name.ts';
 export {
   finalAddress,

@@ -201,6 +201,9 @@ export interface ServiceSelector {
 /** The ports that weir forwards to containers: those that this host publishes, and those of services. */
 export type FrontendKind = 'host' | 'service';
 
+/** All frontends of a kind, or those of the service with a name or an address, as in `service:db`. */
+export type Frontends = FrontendKind | `service:${string}`;
+
 export interface EgressItem {
   /** Only in rules of labels: the preset that the item is from, for traces. */
   preset?: string;
@@ -216,7 +219,7 @@ export interface EgressItem {
   /** Only in an `ApiPolicy`, beside an empty `toEndpoints`. It matches nothing until it is replaced by the backends. */
   toServices?: ServiceSelector[];
   /** Only in rules of `weir.egress-deny`. `toPorts` are then the ports that the client uses. */
-  toFrontends?: FrontendKind[];
+  toFrontends?: Frontends[];
   toPorts?: PortRule[];
   icmps?: IcmpRule[];
   authentication?: { mode: AuthenticationMode };

@@ -45,7 +45,6 @@ import { findRuleHome, traceContainers, traceHere, traceLocalhostPort } from '..
 import { allowLabelValue, AllowTable, isExpired } from './allow/allow-table.ts';
 import { Allows } from './allow/allows.ts';
 import { rulesOfItems } from './allow/checks.ts';
-import { deniedServiceWarning } from './denied-services.ts';
 import { Jobs, JobTable } from './jobs.ts';
 import {
   followContainers,
@@ -129,7 +128,6 @@ export const allowsSubsystem = defineSubsystem({
     allows.onEnded.add((cause, ended) =>
       logged((change) => inputs.auditLog.write({ origin: 'agent' }, change), cause, ended),
     );
-    inputs.extensions.policyWarnings.push(() => [deniedServiceWarning(inputs)]);
     // Shared routes are open to every user who can open Docker's socket.
     const sharedRoutes: Routes = {
       ...allowRoutes(allows),

@@ -45,10 +45,8 @@ function plan(spec: api.SandboxSpec, sources: Partial<Sources> = {}): Promise<ap
   return planSandbox(
     {
       ...{ ...labelRules(), config: CONFIG, datapath: datapathWith(false) },
-      ...{ endpoints: { list: () => [] }, containers: undefined, mesh: { current: undefined } },
       secrets: { require: (name) => SECRETS.find((secret) => secret.name === name)! },
       networks: { list: () => [{ id: 'n1', name: 'own' }] },
-      services: { list: () => [] },
       docker: sketchOf<Sources['docker']>({ image: () => Promise.reject(new Error('Docker does not run')) }),
       authority: { trustFolderWith: () => '/of-image' },
       ...sources,

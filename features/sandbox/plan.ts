@@ -10,6 +10,7 @@ import { type api, countsFromImage, splitList, UserError } from '../../base/core
 import { type DockerClient, type DockerImage, driverName } from '../../driver/index.ts';
 import type { DockerConfig } from '../../driver/settings.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
+import type { PolicyLabels } from '../../network/endpoint/index.ts';
 import type { HostPresets } from '../../network/index.ts';
 import {
   allowedProxyWarnings,
@@ -37,7 +38,6 @@ import {
   trustVariables,
   usableSecrets,
 } from '../secrets/index.ts';
-import { checkDeniedServices, type ServiceSources } from './denied-services.ts';
 import { GIT_SETTINGS, gitVariables } from './git-remotes.ts';
 import { passesTls, trustFolderFor } from './image-trust.ts';
 import { liftedOperationWarnings } from './lifted-operations.ts';
@@ -66,16 +66,17 @@ const OPTION_TERMS: InspectionTerms = {
 const JAVA = 'JAVA_TOOL_OPTIONS';
 const NPM_SETTINGS = `NPM_CONFIG_GLOBALCONFIG=${TRUST_TARGET}/npmrc`;
 
-interface Sources extends ServiceSources {
+interface Sources {
   config: Pick<
     ProxyConfig & DockerConfig,
     'policyLabels' | 'policyMode' | 'scope' | 'upstreamProxy' | 'runDir' | 'proxyEngine'
   >;
   secrets: Pick<Secrets, 'require'>;
-  datapath: ServiceSources['datapath'] & Pick<Datapath, 'audit'>;
+  datapath: Pick<Datapath, 'audit' | 'enforcement'>;
+  policyLabels: PolicyLabels;
   networks: { list(): readonly { id: string; name?: string | undefined }[] };
   presets: Pick<HostPresets, 'current' | 'refresh'>;
-  docker: Pick<DockerClient, 'containers' | 'image' | 'imageFiles'>;
+  docker: Pick<DockerClient, 'image' | 'imageFiles'>;
   authority: Pick<Authority, 'trustFolderWith'>;
 }
 
@@ -85,7 +86,7 @@ export async function planSandbox(parts: Sources, spec: api.SandboxSpec): Promis
   if (JSON.stringify([spec.allow, spec.ruleFiles]).includes('@')) await parts.presets.refresh();
   const secrets = usableSecrets([...new Set((spec.secrets ?? []).flatMap(splitList))], parts.secrets);
   const planned = planEgress(parts, spec, secrets);
-  const labels = await planLabels(parts, spec, planned, secrets);
+  const labels = planLabels(parts, spec, planned, secrets);
   checkInterception(parts, labels);
   const image = await inspectImage(parts, spec.image);
   const proxies = proxyPlan(planned.egress, {
@@ -125,14 +126,13 @@ function namesOf(secrets: readonly Secret[]): string[] {
   return [...new Set(secrets.flatMap(({ names = [] }) => names.map((text) => secretTarget(text).name)))];
 }
 
-async function planLabels(
+function planLabels(
   parts: Sources,
   spec: api.SandboxSpec,
   { egress, localhost }: Egress,
   secrets: readonly Secret[],
-): Promise<Record<string, string>> {
+): Record<string, string> {
   const denials = planDenials(parts, spec, egress, localhost);
-  if (denials !== 'none') await checkDeniedServices(parts, denials, spec.network ?? NETWORK);
   if (localhost.length > 0) requireLocalhost(parts, localhost, egress);
   return {
     [POLICY_KEYS.ingress]: planIngress(parts, spec.ingress ?? []),

@@ -28,6 +28,7 @@ import {
 import {
   claimMode,
   FRONTEND_PEERS,
+  isServicePeer,
   PEER_ANY,
   PEER_HIDDEN,
   PEER_NETWORK,
@@ -95,7 +96,9 @@ function policyEntry(
     identity: key.subject,
     direction: key.direction === PolicyDirection.DIRECTION_INGRESS ? 'ingress' : 'egress',
     peer,
-    peerName: PEER_NAMES.get(peer) ?? labelsOf(peer).map(labelWithoutCredentials).join(' '),
+    peerName:
+      PEER_NAMES.get(isServicePeer(peer) ? FRONTEND_PEERS.service : peer) ??
+      labelsOf(peer).map(labelWithoutCredentials).join(' '),
     protocol: protocolName(key.protocol),
     port: portText(key),
     verdict: entryVerdict(entry),

@@ -30,7 +30,7 @@ test('creates a service for selected containers and fixed backends', async () =>
   };
   const [view] = await commands.create(spec);
   assert.deepEqual(host.balancer.ports.get('app/db:5432/tcp'), {
-    ...{ key: 'app/db:5432/tcp', protocol: 'tcp', addresses: ['10.1.0.200'], port: 5432 },
+    ...{ key: 'app/db:5432/tcp', name: 'db', protocol: 'tcp', addresses: ['10.1.0.200'], port: 5432 },
     ...{ hostPorts: [], affinitySeconds: 600 },
     backends: [
       { address: a.addresses[0], port: 15432, weight: 1 },

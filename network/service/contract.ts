@@ -27,6 +27,8 @@ interface Target {
 export interface BalancedPort {
   /** Unique and stable: "NETWORK-ID/web:80/tcp". */
   key: string;
+  /** The name by which `weir.egress-deny` can deny the service. */
+  name?: string;
   /** The protocol. `icmp` is for pings, and has port 0. */
   protocol: PortProtocol | 'icmp';
   /** Addresses of the service, at most one per family. */

@@ -109,6 +109,7 @@ export function pingPort(service: KnownService, ports: readonly BalancedPort[]):
   const backends = new Map(all.map((backend) => [backend.address, backend]));
   return {
     key: `${serviceKey(service)}:0/icmp`,
+    name: service.name,
     protocol: 'icmp',
     port: 0,
     hostPorts: [],
@@ -134,6 +135,7 @@ export function balancedPort(
   }));
   return {
     key: portKey(service, port),
+    name: service.name,
     protocol: port.protocol,
     addresses: service.addresses,
     port: port.port,

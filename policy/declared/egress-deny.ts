@@ -18,6 +18,7 @@ import { PUBLIC_NAMES, selectorName, selectsName } from '../resolve/dns-name.ts'
 import type {
   DeniedName,
   EgressItem,
+  Frontends,
   LabelSelector,
   NameSelector,
   PortRule,
@@ -28,7 +29,7 @@ import { invalidItem } from './invalid-item.ts';
 import { respellItem, validItem } from './item-spelling.ts';
 import { ORIGIN } from './origin.ts';
 import { explain, rejectMistake } from './peer-mistakes.ts';
-import { parseItem, type PeerItem, STACK_LABEL, withBothMeanings } from './peer-text.ts';
+import { parseItem, type PeerItem, splitItem, STACK_LABEL, withBothMeanings } from './peer-text.ts';
 import { splitItems } from './request-text.ts';
 import { containerItems, egressItem } from './rule-items.ts';
 import { ruleMistake } from './rule-mistake.ts';
@@ -175,16 +176,26 @@ function parseDenial(text: string, stack?: string): Denial {
   if (name === undefined && portRule?.rules) return hostRequestDenial(text, item.entity, portRule);
   const mistake = ruleMistake(text);
   if (mistake !== undefined) throw invalidItem(mistake.message, mistake.hint);
-  if (name === undefined) return { egressDeny: [egressItem(item), ...publishedItems(text, item)] };
+  if (name === undefined) return { egressDeny: [egressItem(item), ...frontendItems(text, item)] };
   return portRule?.rules ? requestDenial(text, name, portRule) : nameDenial(text, name, item.toPorts);
 }
 
+/** Returns the item that extends a denial to the ports which weir forwards, by the address and port that the client uses. */
+function frontendItems(text: string, item: PeerItem): EgressItem[] {
+  const [frontends, { toPorts }] = [deniedFrontends(text, item), item];
+  return frontends === undefined ? [] : [{ toFrontends: [frontends], ...(toPorts && { toPorts }) }];
+}
+
 /**
- * Returns the item that extends a denial of the host to the ports that it publishes. `host` alone stands only for the
- * host's own programs, as in a policy file.
+ * `host` alone stands only for the host's own programs, as in a policy file. A range of addresses stands for no service,
+ * because `10.0.0.0/8` would deny them all.
  */
-function publishedItems(text: string, { entity, toPorts }: PeerItem): EgressItem[] {
-  return entity === 'host' && text !== 'host' ? [{ toFrontends: ['host'], ...(toPorts && { toPorts }) }] : [];
+function deniedFrontends(text: string, { cidr, endpoints, entity }: PeerItem): Frontends | undefined {
+  if (entity === 'host') return text === 'host' ? undefined : 'host';
+  const [, address] = /^([\d.]+(?=\/32$)|.+(?=\/128$))/.exec(cidr ?? '') ?? [];
+  if (address !== undefined) return `service:${address}`;
+  const { peer } = splitItem(text);
+  return endpoints !== undefined && /^[-\w]+$/.test(peer) ? `service:${peer}` : undefined;
 }
 
 /** Whether an entry is for the host, and for no port of TLS, inside which the proxy sees only requests to DNS names. */

@@ -26,7 +26,7 @@ import type {
   CidrRange,
   EgressItem,
   Entity,
-  FrontendKind,
+  Frontends,
   IngressItem,
   LabelSelector,
   NameSelector,
@@ -35,6 +35,7 @@ import type {
 import { secretNames } from '../secret-target.ts';
 import { hasRequestRules, splitPortRule, type PortPart } from '../requests/port-rule.ts';
 import { subjectSelector, Selector, type SelectorScope } from './selector.ts';
+import { servicePeer } from './service-peer.ts';
 
 export function compile(rules: readonly Rule[], cluster?: string): CompiledPolicy {
   const compiled = rules.map((rule, at) => compileRule(rule, at + 1, cluster));
@@ -188,7 +189,7 @@ interface PeerFields {
   entities: Entity[] | undefined;
   names?: NameSelector[] | undefined;
   sets?: string[] | undefined;
-  frontends?: FrontendKind[] | undefined;
+  frontends?: Frontends[] | undefined;
 }
 
 function fromIngress(item: IngressItem, scope: SelectorScope): PeerFields {
@@ -268,10 +269,7 @@ function compilePeers(fields: PeerFields): PeerSpec {
   const { selectors = [], cidrs = [], entities = [], names = [], frontends = [], sets } = fields;
   const all = [...cidrs, ...entities.flatMap((entity) => ENTITY_RANGES[entity] ?? [])];
   return {
-    ids: [
-      ...entities.flatMap((entity) => ENTITY_IDS[entity]),
-      ...frontends.map((kind) => FRONTEND_PEERS[kind]),
-    ],
+    ids: [...entities.flatMap((entity) => ENTITY_IDS[entity]), ...frontends.map(frontendPeer)],
     allOnNetwork: selectors.some((selector) => selector.isEmpty),
     allEndpoints: entities.includes('cluster'),
     selectors: selectors.filter((selector) => !selector.isEmpty),
@@ -279,6 +277,12 @@ function compilePeers(fields: PeerFields): PeerSpec {
     names: names.map(selectorName),
     ...(sets && { sets }),
   };
+}
+
+function frontendPeer(text: Frontends): number {
+  return text === 'host' || text === 'service'
+    ? FRONTEND_PEERS[text]
+    : servicePeer(text.slice('service:'.length));
 }
 
 const ENTITY_IDS: Record<Entity, number[]> = {

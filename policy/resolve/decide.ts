@@ -56,6 +56,8 @@ export interface Query {
 export interface UsedFrontend {
   kind: FrontendKind;
   port: number;
+  /** The name of the service, and its addresses. */
+  service?: readonly string[];
 }
 
 export interface Decision {

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { RESERVED } from '../../base/identity/index.ts';
+import { isCidrIdentity, isEndpointIdentity, meshIdentity, RESERVED } from '../../base/identity/index.ts';
 import { type Place, placeLabel } from '../declared/denied-places.ts';
 import { Container } from './container.test-support.ts';
 import type { Query } from './decide.ts';
+import { PEER_ANY, PEER_FRONTEND, PEER_NETWORK } from './entry.ts';
 import { frontendDenial } from './frontends.ts';
 import { decideFilter } from './request-entry.ts';
+import { isServicePeer, servicePeer } from './service-peer.ts';
 
 const WEB = { id: 300, labels: ['weir:name=web', 'weir:network=front'] };
 const deny = (entry: string): string => `weir:egress-deny=${entry}`;
@@ -45,6 +47,43 @@ test('a port of the host is denied where it is published, but `host` alone means
   ]);
   for (const entry of ['host', 'db:2222', 'a.io:2222'])
     assert.deepEqual(outcomes([deny(entry)], ...paths), ['direct', 'direct', 'direct'], entry);
+});
+
+test('a service is denied by its name or its exact address, on the port that the client uses', () => {
+  const isDenied = (entry: string, port = 2222): boolean => {
+    const frontend = { kind: 'service', port, service: ['git', '10.210.0.7', 'fd00::7'] } as const;
+    const query = { direction: 'egress', peer: WEB, sameNetwork: true, protocol: 6, port: 81 } as const;
+    return (
+      frontendDenial(new Container([deny(entry)]).resolve(WEB).entries, { ...query, frontend }) !== undefined
+    );
+  };
+  for (const entry of [
+    'git',
+    'git:2222',
+    'git/tcp',
+    '10.210.0.7',
+    '10.210.0.7/32:2222',
+    '[FD00:0::7]:2000-3000',
+  ])
+    assert.ok(isDenied(entry), entry);
+  for (const entry of [
+    'git:81',
+    'git/udp',
+    'gi',
+    'git@shop',
+    'app=git',
+    '10.210.0.7/31',
+    '10.0.0.0/8',
+    '[fd00::]/32',
+  ])
+    assert.ok(!isDenied(entry), entry);
+});
+
+test('the peer of a service is neither an identity nor a class', () => {
+  for (const peer of Array.from({ length: 1000 }, (_, at) => servicePeer(`service-${at}`)))
+    assert.ok(isServicePeer(peer) && !isEndpointIdentity(peer) && !isCidrIdentity(peer), String(peer));
+  for (const peer of [PEER_ANY, PEER_NETWORK, PEER_FRONTEND, meshIdentity(126, 300)])
+    assert.ok(!isServicePeer(peer));
 });
 
 test('a name that leads to the host or a service is denied at its frontends', () => {

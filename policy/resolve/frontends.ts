@@ -3,6 +3,7 @@
  *
  * Other rules see a connection only after its translation: with `-p 2222:22`, one to port 2222 of the host is one to port 22
  * of a container. So `weir.egress-deny=host:2222` also has a policy entry for a peer that stands for all frontends of the host.
+ * A service also has peers of its own, for its name and its addresses (service-peer.ts).
  *
  * The proxy must likewise read the names that are denied on the outer port, which is 80 with `-p 80:8080`. The request map
  * has a filter with these denials, for the peer PEER_FRONTEND. If the inner port has a filter too, the connection needs both,
@@ -14,6 +15,7 @@
  */
 import { type Decision, longestMatch, type Query, type UsedFrontend } from './decide.ts';
 import { entryMatch, FRONTEND_PEERS, type PolicyEntry } from './entry.ts';
+import { servicePeer } from './service-peer.ts';
 
 export interface FrontendDenial extends Decision {
   deniedAt: UsedFrontend;
@@ -23,7 +25,10 @@ export interface FrontendDenial extends Decision {
 export function frontendDenial(entries: readonly PolicyEntry[], query: Query): FrontendDenial | undefined {
   const { frontend } = query;
   if (frontend === undefined) return undefined;
-  const entry = longestMatch(entries, FRONTEND_PEERS[frontend.kind], { ...query, port: frontend.port });
+  const peers = [FRONTEND_PEERS[frontend.kind], ...(frontend.service ?? []).map(servicePeer)];
+  const [entry] = peers.flatMap(
+    (peer) => longestMatch(entries, peer, { ...query, port: frontend.port }) ?? [],
+  );
   return (
     entry && { verdict: 'deny', reason: 181, rule: entry.rule, match: entryMatch(entry), deniedAt: frontend }
   );

@@ -18,7 +18,7 @@ const { test } = scene('l7', async (host) => {
     '--publish',
     ports,
   ]);
-  await start(host, 'site', { network: 'shop', labels: ['weir.service=git:2222:81'], flags });
+  await start(host, 'site', { network: 'shop', labels: ['weir.service=git:2222:81', 'app=site'], flags });
   const labels = ['weir.ingress=client:81 GET /'];
   await start(host, 'strict', { network: 'shop', labels, flags: ['--publish', '80:81'] });
   const services = await host.weirJson<api.Service[]>('service', 'list');
@@ -72,88 +72,32 @@ test('a denied name of --add-host is denied at a service', async (host) => {
   await remove(host, 'client');
 });
 
-test('a denial of a service that would leave it open is refused, or named in the status', async (host) => {
-  const { code, stderr } = await runSandbox(
-    host,
-    ['--network', 'shop', '--deny', 'git:2222'],
-    ['--rm', IMAGE, 'true'],
-  );
-  assert.notEqual(code, 0);
-  assert.match(stderr, /--deny "git:2222" does not deny the service git.*add site:81/);
-  await startClient(host, service);
-  assert.match(
-    (await host.attemptWeir('status')).stdout,
-    /of client: "[\d.]+" does not deny the service git.*add site:81/,
-  );
-  await remove(host, 'client');
-  await startClient(host, 'git:2222, site:81');
-  assert.ok(await isDropped(host, 'client', service, 2222));
-  assert.doesNotMatch((await host.attemptWeir('status')).stdout, /does not deny/);
-  await remove(host, 'client');
-});
-
-test('the hint for a service names all backends, also on another network, and denies them', async (host) => {
-  await host.docker('network', 'create', ...DRIVERS, 'back');
-  await host.weir('service', 'create', 'pool', '--network', 'back', '--port', '81', '--selector', 'app=pool');
-  const pool = (await host.weirJson<api.Service[]>('service', 'list')).find(({ name }) => name === 'pool')!
-    .frontend.address;
-  const refusal = async (): Promise<string> =>
-    (await runSandbox(host, ['--network', 'shop', '--deny', pool], ['--rm', IMAGE, 'true'])).stderr;
-  assert.match(await refusal(), /cannot be checked.*the service pool has none now/);
-  const backends = [];
-  for (const name of ['one', 'two'])
-    backends.push(await start(host, name, { network: 'back', labels: ['app=pool', 'weir.ingress=all'] }));
-  const added = /\(add (.*)\)/.exec(await refusal())?.[1];
-  assert.equal(added, 'weir:network=back+one@*:81, weir:network=back+two@*:81');
-  await start(host, 'client', {
-    network: 'shop',
-    labels: ['weir.egress=all', `weir.egress-deny=${pool}, ${added}`],
-  });
-  for (const address of backends) {
-    await until('another port passes', () => reaches(host, 'client', address, 80));
-    assert.ok(await isDropped(host, 'client', address, 81));
-  }
-  assert.doesNotMatch((await host.attemptWeir('status')).stdout, /weir.egress-deny/);
-  for (const name of ['client', 'one', 'two']) await remove(host, name);
-  await host.docker('network', 'rm', 'back');
-});
-
-test('a denial that names the stopped backend of a service is accepted', async (host) => {
-  await start(host, 'db', { network: 'shop', labels: ['weir.service=db:80:81'] });
-  await host.docker('kill', 'db');
-  await host.docker('wait', 'db');
-  const run = (denied: string) =>
-    runSandbox(host, ['--network', 'shop', '--deny', denied], ['--rm', IMAGE, 'true']);
-  assert.equal((await run('db')).code, 0);
-  assert.match((await run('db:80')).stderr, /--deny "db:80" (cannot be checked|does not deny)/);
-  await remove(host, 'db');
-});
-
-test('the hint for a service with a fixed backend names what is at its address, and denies it', async (host) => {
+test('a service is denied by its name or its address, and its backend stays reachable', async (host) => {
   const site = await host.docker('inspect', '-f', '{{.NetworkSettings.Networks.shop.IPAddress}}', 'site');
-  const refusal = async (denied: string): Promise<string> =>
-    (await runSandbox(host, ['--network', 'shop', '--deny', denied], ['--rm', IMAGE, 'true'])).stderr;
-  for (const [name, address] of Object.entries({ fixed: site, native: HOST }))
-    await host.weir(
-      'service',
-      'create',
-      name,
-      '--network',
-      'shop',
-      '--port',
-      '81',
-      '--backend',
-      `${address}:81`,
-    );
-  assert.match(await refusal(`fixed, ${site}:81`), /add site:81/);
-  assert.match(await refusal(`native, ${HOST}:81`), /add host:81/);
-  assert.doesNotMatch(await refusal('fixed, site:81, native, host:81'), /does not deny/);
-  const services = await host.weirJson<api.Service[]>('service', 'list');
-  await startClient(host, 'fixed, site:81, native, host:81');
-  for (const { name, frontend } of services.filter((each) => each.origin.includes('command'))) {
-    assert.ok(await isDropped(host, 'client', frontend.address, 81), name);
-    await host.weir('service', 'delete', name);
+  for (const denied of ['git:2222', service]) {
+    await startClient(host, denied);
+    assert.ok(await isDropped(host, 'client', service, 2222), denied);
+    await until('the backend passes', () => reaches(host, 'client', site, 81));
+    assert.match(await trace(host, 'service:git', 2222), /^denied: .*denies port 2222 of the service/);
+    await remove(host, 'client');
   }
+  await startClient(host, 'git:81, 10.0.0.0/8');
+  await until('another port and a range deny no service', () => reaches(host, 'client', service, 2222));
+  await remove(host, 'client');
+});
+
+test('a denial holds for a service that is created later', async (host) => {
+  await startClient(host, 'later');
+  const addresses = [];
+  for (const name of ['later', 'other']) {
+    await host.weir('service', 'create', name, '--network', 'shop', '--port', '81', '--selector', 'app=site');
+    const services = await host.weirJson<api.Service[]>('service', 'list');
+    addresses.push(services.find((each) => each.name === name)!.frontend.address);
+  }
+  const [later = '', other = ''] = addresses;
+  await until('the other service passes', () => reaches(host, 'client', other, 81));
+  assert.ok(await isDropped(host, 'client', later, 81));
+  for (const name of ['later', 'other']) await host.weir('service', 'delete', name);
   await remove(host, 'client');
 });
 

@@ -1,12 +1,11 @@
 /** Two clusters of one host each. Only `us`, which is behind NAT, can open connections. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { addressOf, type Dual, IMAGE, reaches, remove, start, startDual } from './containers.ts';
+import { addressOf, type Dual, reaches, remove, start, startDual } from './containers.ts';
 import type { api } from './lab-test.ts';
 import { MeshLab } from './mesh-lab.ts';
 import { create } from './network-tests.ts';
 import { until } from './run.ts';
-import { runSandbox } from './sandbox-lab.ts';
 
 const lab = await MeshLab.start([{ name: 'eu' }, { name: 'us', isBehindNat: true }]);
 const [eu, us] = [lab.site('eu').host, lab.site('us').host];
@@ -70,31 +69,12 @@ test('a service uses the other cluster only while this one has no backend', asyn
   await until('us stands in again', async () => (await backend()) === 'us');
 });
 
-test('a denial of a service that leaves its backend in another cluster open is refused, or named in the status', async () => {
-  const advice = /does not deny the service store.*add api@us:80/;
-  const warns = async () => advice.test((await eu.attemptWeir('status')).stdout);
-  await start(eu, 'naive', { network: 'shop', labels: ['weir.egress-deny=store:80'] });
-  await until('the entry denies nothing', () => reaches(eu, 'naive', 'store.weir'));
-  assert.ok(await warns());
-  await remove(eu, 'naive');
-  for (const denied of ['store:80', 'store@us']) {
-    const { code, stderr } = await runSandbox(
-      eu,
-      ['--network', 'shop', '--deny', denied],
-      ['--rm', IMAGE, 'true'],
-    );
-    assert.notEqual(code, 0);
-    assert.match(stderr, advice);
-  }
-  await start(eu, 'own', { network: 'shop', labels: [SERVICE] });
-  const both = await runSandbox(eu, ['--network', 'shop', '--deny', 'store:80'], ['--rm', IMAGE, 'true']);
-  assert.match(both.stderr, /add own:80, api@us:80/);
-  await start(eu, 'advised', { network: 'shop', labels: ['weir.egress-deny=store:80, own:80, api@us:80'] });
-  assert.equal(await reaches(eu, 'advised', 'store.weir'), false);
-  await remove(eu, 'own');
+test('a denial of a service holds while its backend is in another cluster', async () => {
+  await start(eu, 'denying', { network: 'shop', labels: ['weir.egress-deny=store:80'] });
   await until('us stands in', () => reaches(eu, 'web', 'store.weir'));
-  await until('another port passes', () => reaches(eu, 'advised', apiAt.ipv4, 81));
-  assert.deepEqual([await reaches(eu, 'advised', 'store.weir'), await warns()], [false, false]);
+  await until('the backend itself passes', () => reaches(eu, 'denying', apiAt.ipv4));
+  assert.equal(await reaches(eu, 'denying', 'store.weir'), false);
+  await remove(eu, 'denying');
 });
 
 test('traffic continues while an agent is stopped, and after its start without the other cluster', async () => {

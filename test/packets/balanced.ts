@@ -19,6 +19,8 @@ export interface Frontend extends Partial<ServiceKey> {
   affinity?: number;
   /** Number of the last backends that are on other hosts. */
   far?: number;
+  /** The peers of the service's address and name, in the fields of the ipcache. */
+  peers?: { range: number; announced: number };
 }
 
 const DEFAULTS = { port: 80, protocol: TCP, id: 5, affinity: 0, far: 0 };
@@ -32,12 +34,12 @@ export function serviceAddress({ family }: Pick<Cast, 'family'>): string {
 export function balance(rig: Rig, cast: Cast, targets: readonly Target[], frontend: Frontend = {}): void {
   const { service, backend } = rig.maps;
   const own = serviceAddress(cast);
-  const { address, port, protocol, id, affinity, far } = { ...DEFAULTS, address: own, ...frontend };
+  const { address, port, protocol, id, affinity, far, peers } = { ...DEFAULTS, address: own, ...frontend };
   const prefixLength = 128;
   const flags = IpcacheFlag.IPCACHE_SERVICE;
   rig.maps.ipcache.set(
     { prefixLength, address: own },
-    { identity: 0, flags, network: 0, tunnel: '::', range: 0, announced: 0, groups: [] },
+    { identity: 0, flags, network: 0, tunnel: '::', range: 0, announced: 0, groups: [], ...peers },
   );
   for (const [key] of [...backend.entries()].filter(([key]) => key.service === 0)) backend.delete(key);
   for (const [position, target] of targets.entries()) {

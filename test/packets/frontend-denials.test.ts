@@ -1,5 +1,5 @@
 /** Denials that go by the frontend which a container has used. A port of the host leads to port 80 of web. */
-import { FRONTEND_PEERS, PEER_FRONTEND } from '../../policy/index.ts';
+import { FRONTEND_PEERS, PEER_FRONTEND, servicePeer } from '../../policy/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { balance, serviceAddress } from './balanced.ts';
 import { type Case, delivered, leaving, packetFrom, pass, runCases } from './case.ts';
@@ -56,6 +56,22 @@ for (const cast of CASTS) {
     ...{ name, where: leaving(client), given: denying(entry), packet: call },
     ...{ verdict: 'redirect', becomes: atWeb },
   });
+  const peers = { range: servicePeer(serviceAddress(cast)), announced: servicePeer('git') };
+  /** A connection to a service `git` whose backend is port 80 of web, while the client has these further entries. */
+  const toGit = (name: string, entry: Partial<Entry>, ofService = peers): Case => ({
+    name,
+    where: leaving(client),
+    given: (rig) => {
+      balance(rig, cast, [{ address: web.ip, port: 80 }], { port: PORT, peers: ofService });
+      rig.policy([...isolation(), { ...denial('service'), ...entry }]);
+    },
+    packet: toService,
+    verdict: 'DROP_POLICY_DENY',
+  });
+  const backendGets = {
+    verdict: 'redirect',
+    becomes: delivered(toService.ip({ destination: web.ip }).tcp({ destinationPort: 80 }), web),
+  } as const;
 
   runCases(
     [
@@ -79,6 +95,21 @@ for (const cast of CASTS) {
         },
         packet: toService,
         verdict: 'DROP_POLICY_DENY',
+      },
+      toGit('drops a connection to a service whose name is denied', { peer: peers.announced }),
+      toGit('drops a connection to a service whose address is denied', { peer: peers.range }),
+      { ...toGit('a denied service does not deny another one', { peer: servicePeer('db') }), ...backendGets },
+      {
+        ...toGit("a denial of a service does not go by the backend's port", { peer: peers.range, port: 80 }),
+        ...backendGets,
+      },
+      {
+        ...toGit(
+          'a service without a name is not looked up as any peer',
+          { peer: PEER_ANY },
+          { ...peers, announced: 0 },
+        ),
+        ...backendGets,
       },
       {
         name: "a new denial of the published port drops the server's packets of an open connection",

@@ -3,7 +3,8 @@
  * Applies the denials that go by the port which a client has used. Other rules see a connection only after its
  * translation: with `-p 2222:22`, one to port 2222 of the host is one to port 22 of a container. But the client may be
  * denied `host:2222`. So a connection through a frontend is also looked up with the frontend's port, and with a peer
- * that stands for all frontends of its kind.
+ * that stands for all frontends of its kind. A connection to a service is also looked up with the two peers that stand
+ * for the service's address and its name (policy/resolve/service-peer.ts).
  *
  * The proxy must likewise read the names that are denied on the frontend's port, besides the client's L7 rules for the
  * port behind it. The agent prepares a set for each such combination. Its key has the number of the frontend's group
@@ -50,6 +51,14 @@ static __always_inline __u16 frontend_set(struct context *context, struct policy
 	return set_find(key, peer, class) ?: SET_MISSING;
 }
 
+/* Adds the denials for a peer of a service. 0 means that it has no such peer, and would be looked up as any peer. */
+static __always_inline void service_consider(struct policy_key *key, __u32 peer, struct policy_result *result)
+{
+	key->peer = peer;
+	if (peer)
+		policy_consider(key, CONNECTION_FAR, result);
+}
+
 /* Adds the denials of the frontend's port to the initiator's verdict. */
 __noinline int frontend_amend(__u32 subject)
 {
@@ -57,6 +66,7 @@ __noinline int frontend_amend(__u32 subject)
 				  .subject = subject,
 				  .direction = DIRECTION_EGRESS };
 	struct context *context = context_get();
+	const struct ipcache_entry *service;
 
 	if (!context || !uses_frontend(context))
 		return 0;
@@ -65,5 +75,10 @@ __noinline int frontend_amend(__u32 subject)
 	key.protocol = context->packet.tuple.protocol;
 	key.port = context->service.frontend_port;
 	policy_consider(&key, CONNECTION_FAR, &context->policy.verdict);
+	service = context->service.is_virtual ? ipcache_lookup(&context->service.frontend) : NULL;
+	if (!service || !(service->flags & IPCACHE_SERVICE))
+		return 0;
+	service_consider(&key, service->range, &context->policy.verdict);
+	service_consider(&key, service->announced, &context->policy.verdict);
 	return 0;
 }

@@ -47,6 +47,7 @@ struct ipcache_entry {
 	__u16 network; /* network group of a container of another host */
 	/* for another host or a container there: the address that the host's packets come from */
 	struct addr tunnel;
+	/* A service has the peers for its address and for its name in the next two fields (frontends.h). */
 	__u32 range;	 /* for another host: identity of the policy's CIDR that contains the address; 0 = none */
 	__u32 announced; /* for a container of another cluster: its identity there, which its packets carry */
 	__u16 groups[GROUPS_MAX] __attribute__((aligned(8)));

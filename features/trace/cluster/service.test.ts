@@ -7,7 +7,7 @@ import { withBackend } from './service.ts';
 
 const member = (name: string) => ({ key: `e-${name}`, containerName: name });
 const web = {
-  ...{ name: 'web', network: 'app', port: 80, protocol: 'tcp' as const },
+  ...{ name: 'web', network: 'app', port: 80, protocol: 'tcp' as const, addresses: ['10.1.0.200'] },
   backends: ['a', 'b'].map((name) => ({ address: '10.1.0.2', port: 8080, member: member(name) })),
 };
 const sources = sketchOf<TraceSources>({
@@ -48,7 +48,13 @@ function trace(endpoint: string, ...dports: api.TracePort[]) {
 test('traces to a backend and its port', () => {
   const want = {
     destination: { endpoint: 'docker-endpoint:e-a' },
-    ports: [{ port: 8080, protocol: 'TCP', frontend: { kind: 'service', port: 80 } }],
+    ports: [
+      {
+        port: 8080,
+        protocol: 'TCP',
+        frontend: { kind: 'service', port: 80, service: ['web', '10.1.0.200'] },
+      },
+    ],
   };
   assert.deepEqual(trace('service:web'), want);
   assert.deepEqual(trace('service:app/web', { port: 80, protocol: 'ANY' }), want);

@@ -104,8 +104,8 @@ function backendPorts(
 ): BackendPort[] {
   const found = services.filter((service) => hasPort(service, { port, protocol }));
   if (found.length > 0) return found.flatMap(targetPorts);
-  if (services.some((service) => service.protocol === 'any'))
-    return [{ port, protocol, frontend: { kind: 'service', port } }];
+  const ofSwarm = services.find((service) => service.protocol === 'any');
+  if (ofSwarm !== undefined) return [{ port, protocol, frontend: frontendAt(ofSwarm, port) }];
   const known = services.map((service) => `${service.port}/${service.protocol}`);
   throw invalid(
     `service ${text} has no port ${port}/${protocol.toLowerCase()}`,
@@ -114,14 +114,19 @@ function backendPorts(
 }
 
 /** Returns the ports of the backends. Returns none for a Swarm service, which forwards all ports. */
-function targetPorts({ port: own, protocol, backends }: ServiceView): BackendPort[] {
+function targetPorts(service: ServiceView): BackendPort[] {
+  const { port: own, protocol, backends } = service;
   if (protocol === 'any') return [];
   const ports = new Set(backends.map(({ port }) => port));
   return [...ports].map((port) => ({
     port,
     protocol: protocol.toUpperCase() as api.ServiceProtocol,
-    frontend: { kind: 'service', port: own },
+    frontend: frontendAt(service, own),
   }));
+}
+
+function frontendAt({ name, addresses }: ServiceView, port: number): TracePort['frontend'] {
+  return { kind: 'service', port, service: [name, ...addresses] };
 }
 
 function invalid(message: string, hint: string): UserError {

@@ -199,10 +199,11 @@ export class Ipcache {
 
   /**
    * Adds the address of a service. With `refuses`, the host's sockets are refused on ports that the service does not
-   * have. Idempotent.
+   * have. `peers` stand for the address and the service's name in denials. Idempotent.
    */
-  addService(address: string, refuses = false): void {
-    this.#add(address, refuses ? REFUSING_SERVICE : SERVICE);
+  addService(address: string, refuses = false, peers: { address?: number; name?: number } = {}): void {
+    const { address: range = 0, name: announced = 0 } = peers;
+    this.#add(address, { ...(refuses ? REFUSING_SERVICE : SERVICE), range, announced });
   }
 
   /** Adds or replaces a container of another host. Idempotent. */

@@ -29,6 +29,8 @@ export interface PublicPort {
 export interface BalancedPort {
   /** Stable and unique, for example "shop/web:80/tcp". */
   key: string;
+  /** The name by which `weir.egress-deny` can deny the service. */
+  name?: string;
   /** `icmp` answers pings. `any` has port 0 and stands for all other ports and protocols. */
   protocol: 'tcp' | 'udp' | 'sctp' | 'icmp' | 'any';
   /** The service's own addresses, at most one per family. */

@@ -16,6 +16,7 @@
 import { type Family, ipFamily, Listeners, UserError } from '../../../base/core/index.ts';
 import type { HostPort } from '../../../base/kernel/index.ts';
 import { type Maps, type Service as MapEntry, ServiceFlag, type ServiceKey } from '../../../bpf/index.ts';
+import { servicePeer } from '../../../policy/index.ts';
 import { configureExternal } from '../config.ts';
 import type { Ipcache } from '../policy/ipcache.ts';
 import { BackendNumbers, isBalanced } from './backend-numbers.ts';
@@ -313,7 +314,7 @@ export class Balancer {
   }
 
   /** Counts how many ports use each address of a service. The first adds it to the ipcache, and the last removes it. */
-  #useAddresses({ addresses, isKubernetes }: BalancedPort, change: 1 | -1): void {
+  #useAddresses({ addresses, isKubernetes, name }: BalancedPort, change: 1 | -1): void {
     const { ipcache } = this.#options;
     for (const address of addresses) {
       const uses = (this.#addressUses.get(address) ?? 0) + change;
@@ -323,7 +324,9 @@ export class Balancer {
         continue;
       }
       this.#addressUses.set(address, uses);
-      if (uses === 1 && change === 1) ipcache.addService(address, isKubernetes);
+      if (change === -1) continue;
+      const peers = { address: servicePeer(address), ...(name !== undefined && { name: servicePeer(name) }) };
+      ipcache.addService(address, isKubernetes, peers);
     }
   }
 
