@@ -112,11 +112,12 @@ test('the proxy reads a denied name behind a frontend, and QUIC is denied there'
   assert.deepEqual(outcomes([deny('*:443')], 'host 443:4443'), ['direct']);
 });
 
-test('the filter of the inner port gets the denials of the outer one, and of no other port', () => {
+test('the filter of the inner port gets the denials of all outer ports if the connection has two filters', () => {
   const labels = [
     deny('all.io, a.io:80, b.io:443 PUT, c.io:8443, d.io:3000 PUT, e.io:8000-8191 PUT'),
     'container:weir.egress=web:8080 GET /, web:80, web:8443',
   ];
+  const all = 'all.io a.io b.io c.io d.io e.io';
   assert.deepEqual(
     outcomes(
       labels,
@@ -128,10 +129,10 @@ test('the filter of the inner port gets the denials of the outer one, and of no 
       'host 80:80',
     ),
     [
-      'tls all.io b.io c.io',
-      'http limited all.io a.io e.io',
-      'http all.io a.io c.io',
-      'http all.io a.io d.io',
+      `tls ${all}`,
+      `http limited ${all}`,
+      `http ${all}`,
+      `http ${all}`,
       'http limited e.io',
       'http all.io a.io',
     ],
@@ -173,27 +174,11 @@ test('a copy has a filter only where its entry has one, so that no slot is waste
 });
 
 test('a port inside a range has the denials of both, and the rest of the range only its own', () => {
-  const labels = [deny('in.io:80 PUT, range.io:8000-8191 PUT, one.io:8100 PUT')];
-  assert.deepEqual(outcomes(labels, 'host 8100:80', 'host 8101:80', 'host 8000:80'), [
-    'http in.io range.io one.io',
-    'http in.io range.io',
-    'http in.io range.io',
-  ]);
-});
-
-test('ports with the same denials share their copies', () => {
-  const { requests } = new Container([deny('a.io, b.io:8000-8191 PUT')]).resolve(WEB);
-  assert.deepEqual(new Set(requests.flatMap(({ forGroup }) => forGroup ?? [])), new Set([1, 2]));
-});
-
-test('beyond eight groups, the highest ports share their denials, and none is lost', () => {
-  const entries = [9, 8, 7, 6, 5, 4, 3, 2, 1].map((at) => `${at}.io:300${at} PUT`);
-  const paths = ['host 3007:3001', 'host 3008:3001', 'host 3009:3001', 'host 3009:22'];
-  assert.deepEqual(outcomes([deny(entries.join())], ...paths), [
-    'http 7.io 1.io',
-    'http 9.io 8.io 1.io',
-    'http 9.io 8.io 1.io',
-    'http 9.io',
+  const labels = [deny('range.io:8000-8191 PUT, one.io:8100 PUT')];
+  assert.deepEqual(outcomes(labels, 'host 8100:81', 'host 8101:81', 'host 8000:81'), [
+    'http range.io one.io',
+    'http range.io',
+    'http range.io',
   ]);
 });
 

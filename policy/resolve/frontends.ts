@@ -7,11 +7,10 @@
  *
  * The proxy must likewise read the names that are denied on the outer port, which is 80 with `-p 80:8080`. The request map
  * has a filter with these denials, for the peer PEER_FRONTEND. If the inner port has a filter too, the connection needs both,
- * and the datapath cannot combine filters. So outer ports with the same denials form a numbered "group", and each request
- * entry has a copy for each group, which includes that group's denials.
+ * and the datapath cannot combine filters. So each request entry has a copy that includes the denials of all outer ports.
  *
- * For example, `a.io:80 PUT, b.io:8080 PUT` makes port 80 group 1, and port 8080 group 2. A connection through `-p 80:8080`
- * finds group 1 in the entry of PEER_FRONTEND for port 80. It then uses the copy of port 8080 for group 1, which has both.
+ * For example, take `a.io:80 PUT, b.io:8080 PUT, c.io:3000 PUT`. A connection through `-p 80:3001` gets only the first denial.
+ * One through `-p 80:8080` has two different filters, and gets the copy of port 8080, which has all three.
  */
 import { type Decision, longestMatch, type Query, type UsedFrontend } from './decide.ts';
 import { entryMatch, FRONTEND_PEERS, type PolicyEntry } from './entry.ts';
@@ -32,33 +31,4 @@ export function frontendDenial(entries: readonly PolicyEntry[], query: Query): F
   return (
     entry && { verdict: 'deny', reason: 181, rule: entry.rule, match: entryMatch(entry), deniedAt: frontend }
   );
-}
-
-/**
- * Each group multiplies a container's filters, of which the proxy can hold only so many.
- * @limit policy | ports with different denials in `weir.egress-deny`, counting 80, 443 and 8443, that weir tells apart at
- * published ports and services | The highest ports share their denials there, so a request that is denied on one of them may be denied on
- * another. Use the same denials for several ports.
- */
-const MAX_GROUPS = 8;
-
-export interface FrontendGroups<Denial> {
-  /** The group of each outer port, counted from 1. */
-  numbers: number[];
-  /** The denials of each group. */
-  denials: Map<number, Set<Denial>>;
-}
-
-/** Divides outer ports into groups. Each port is given as its denials, in a fixed order. */
-export function frontendGroups<Denial>(ports: readonly (readonly Denial[])[]): FrontendGroups<Denial> {
-  const isSame = (one: readonly Denial[], other: readonly Denial[]): boolean =>
-    one.length === other.length && one.every((denial, at) => denial === other[at]);
-  const distinct = ports.filter((port, at) => ports.findIndex((each) => isSame(each, port)) === at);
-  const denials = new Map<number, Set<Denial>>();
-  const numbers = ports.map((port) => {
-    const group = Math.min(distinct.findIndex((each) => isSame(each, port)) + 1, MAX_GROUPS);
-    denials.set(group, new Set([...(denials.get(group) ?? []), ...port]));
-    return group;
-  });
-  return { numbers, denials };
 }

@@ -19,13 +19,16 @@ import { prefixCovers } from './port-prefix.ts';
 export type Distance = 'far' | 'near';
 export const DISTANCES: readonly Distance[] = ['far', 'near'];
 
+/** What the key of a copy for frontends (frontends.ts) adds to its protocol. */
+export const COPY = 1;
+
 /** A peer or peer class, and a prefix of TCP ports. */
 export interface RequestKey {
   direction: Direction;
   peer: number;
   port: number;
   portBits: number;
-  /** Set in a copy: the group of frontends whose denials it includes (frontends.ts). */
+  /** COPY in a copy, which includes the denials of frontends. */
   forGroup?: number | undefined;
 }
 
@@ -34,7 +37,7 @@ export interface RequestKey {
  * Without a filter, all requests pass.
  */
 export interface RequestEntry extends RequestKey, Partial<Record<Distance, RequestFilter>> {
-  /** Set for PEER_FRONTEND: the group of these ports. */
+  /** COPY for PEER_FRONTEND. */
   group?: number;
 }
 

@@ -48,10 +48,9 @@ import {
   PEER_WORLD,
   type PortSet,
 } from './entry.ts';
-import { type FrontendGroups, frontendGroups } from './frontends.ts';
 import { isOutside } from './isolation.ts';
 import { portSetsOfRule } from './item-ports.ts';
-import { DISTANCES, lookupOrder, type RequestEntry, type RequestKey } from './request-entry.ts';
+import { COPY, DISTANCES, lookupOrder, type RequestEntry, type RequestKey } from './request-entry.ts';
 
 /** What `resolveRequests` needs of `SubjectPolicy`. */
 interface Subject {
@@ -175,9 +174,6 @@ class Allows {
    * The proxy can hold a limited number of different filters.
    */
   readonly #secrets: LabelSecrets;
-  /** The ports of PEER_FRONTEND in ascending order, and their groups (frontends.ts). */
-  readonly #outerPorts: PortSet[];
-  readonly #groups: FrontendGroups<Allow>;
   #count = 0;
 
   constructor(direction: Direction, subject: Subject, restricted: readonly PortSet[]) {
@@ -209,11 +205,6 @@ class Allows {
           subject.namedPeersOf(names),
         );
       }
-    const outer = this.#allowsFor([PEER_FRONTEND]);
-    this.#outerPorts = this.portsOf(PEER_FRONTEND).toSorted((a, b) => a.port - b.port);
-    this.#groups = frontendGroups(
-      this.#outerPorts.map((set) => outer.filter(({ ports }) => covers(ports, set))),
-    );
   }
 
   get peers(): number[] {
@@ -234,25 +225,19 @@ class Allows {
     return allowedPorts(all).filter((set) => covers(peerPorts, set) && covers(restricted, set));
   }
 
-  /** Returns the entry for a peer and its ports, followed by the copies for frontends (frontends.ts). */
+  /** Returns the entry for a peer and its ports, followed by its copy for frontends (frontends.ts). */
   entriesOf(peer: number, set: PortSet, isShared: boolean): RequestEntry[] {
     const key = { direction: this.#direction, peer, port: set.port, portBits: set.portBits };
     const own = this.#withFilters(key, [], isShared);
-    if (peer === PEER_FRONTEND) {
-      const at = this.#outerPorts.findIndex(
-        ({ port, portBits }) => port === set.port && portBits === set.portBits,
-      );
-      return [{ ...own, group: this.#groups.numbers[at]! }];
-    }
-    const copies = Array.from(this.#groups.denials, ([forGroup, outer]) => {
-      const { far, near, ...copy } = this.#withFilters({ ...key, forGroup }, outer, isShared);
-      // Without a filter of its own, a connection gets that of PEER_FRONTEND.
-      return { ...copy, ...(own.far && far && { far }), ...(own.near && near && { near }) };
-    });
-    return [own, ...copies];
+    if (peer === PEER_FRONTEND) return [{ ...own, group: COPY }];
+    const outer = this.#allowsFor([PEER_FRONTEND]).filter(({ ports }) => ports.length > 0);
+    if (outer.length === 0) return [own];
+    const { far, near, ...copy } = this.#withFilters({ ...key, forGroup: COPY }, outer, isShared);
+    // Without a filter of its own, a connection gets that of PEER_FRONTEND.
+    return [own, { ...copy, ...(own.far && far && { far }), ...(own.near && near && { near }) }];
   }
 
-  /** `outer` are the denials of another port that apply too. */
+  /** `outer` are the denials of other ports that apply too. */
   #withFilters(key: RequestKey, outer: Iterable<Allow>, isShared: boolean): RequestEntry {
     const [entry, set]: [RequestEntry, PortSet] = [{ ...key }, { ...key, protocol: TCP }];
     for (const distance of DISTANCES) {
@@ -270,7 +255,7 @@ class Allows {
 
   /**
    * Adds a denial for all peers, because any may serve the denied name, as a reverse proxy with a network alias does. Where
-   * the name's server is expected, it is added again with `anyHost`: at a container with the name, at the name's
+   * the name's server is expected, it is added again with `anyHost`: at a container of exactly that name, at the name's
    * addresses, and at the hosts and frontends. The last three leave out denied requests on port 80, which many sites share.
    */
   #addDenial(rule: CompiledRule, subject: Subject): void {
@@ -286,7 +271,7 @@ class Allows {
       ...atContainer,
       ports: allow.ports.filter(({ port, portBits }) => portBits < 16 || port !== 80 || !hasRequest(site)),
     };
-    // A name that is denied as a whole does not resolve, unless Docker answers for it.
+    // A name that is denied as a whole does not resolve.
     if (!isWhole && !isForPublicServers(rule.rule))
       this.#add(atAddress, [RESERVED.host, RESERVED['remote-node'], PEER_FRONTEND]);
     for (const item of rule.items.egress) {

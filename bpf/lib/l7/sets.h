@@ -22,7 +22,7 @@
 struct request_entry {
 	__u16 far;
 	__u16 near;
-	__u16 group; /* only for PEER_FRONTEND: the group of these ports (policy/frontends.h) */
+	__u16 group; /* only for PEER_FRONTEND: leads to the copies of sets (policy/frontends.h) */
 };
 
 /*

@@ -7,8 +7,8 @@
  * for the service's address and its name (policy/resolve/service-peer.ts).
  *
  * The proxy must likewise read the names that are denied on the frontend's port, besides the client's L7 rules for the
- * port behind it. The agent prepares a set for each such combination. Its key has the number of the frontend's group
- * added to the protocol (policy/resolve/frontends.ts).
+ * port behind it. The agent prepares a copy of that port's set with the names of all frontends. Its key has `group`
+ * of the frontend's entry added to the protocol (policy/resolve/frontends.ts).
  */
 #pragma once
 #include "../context.h"
