@@ -121,7 +121,7 @@ function parts(change: Record<string, unknown> = {}): Sources {
     },
     services: { list: () => healthy.named, unpublished: () => healthy.unpublished },
     ipam: { list: () => healthy.pools, conflicts: () => healthy.conflicts },
-    endpoints: { list: () => healthy.endpoints, aliases: { warnings: [] } },
+    endpoints: { list: () => healthy.endpoints },
     policy: { revision: 12, rules: [RULE, RULE] },
     rollback: {},
     monitor: { readers: 1 },

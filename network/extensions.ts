@@ -78,8 +78,8 @@ export class Extensions {
   readonly isBridged = new ExtensionPoint<(containerId: string) => boolean>('isBridged');
   /** A wrapper around the datapath's calls for endpoints. `endpointsSubsystem` reads it. */
   readonly endpointDatapath = new ExtensionPoint<Wrapper<EndpointDatapath>>('endpointDatapath');
-  /** The last step of a join, which can fail it. `endpointsSubsystem` reads it. */
-  readonly confirmJoin = new ExtensionPoint<NonNullable<EndpointsOptions['confirmJoin']>>('confirmJoin');
+  /** A function that returns the containers of other hosts with their DNS names. `endpointsSubsystem` reads it. */
+  readonly remoteNames = new ExtensionPoint<NonNullable<EndpointsOptions['remoteNames']>>('remoteNames');
   /** Functions that return additional identity labels for a container, from its addresses. */
   readonly addressLabels: NonNullable<EndpointsOptions['addressLabels']>[] = [];
   /**

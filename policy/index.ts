@@ -211,7 +211,8 @@ export { protectLabels } from './advice/rule-home.ts';
 export { isBareName, labelValues, serviceSelector } from './advice/peers.ts';
 
 export { DOCKER_HOST, LABEL_METHODS, MAX_DNS_NAMES } from './advice/allowance.ts';
-export { type Place, placeLabel } from './declared/denied-places.ts';
+export { type NamedContainer, type WeakDenial, weakDenials } from './declared/denied-containers.ts';
+export { type Place, PLACE_LABEL, placeLabel } from './declared/denied-places.ts';
 export {
   checkDenials,
   denialsAtContainer,
@@ -220,7 +221,6 @@ export {
   denyLabels,
   holdsAtHosts,
   ineffectiveDenials,
-  matchingAliases,
   type NameDenial,
   narrowDenials,
   WEB_PORTS,
@@ -259,4 +259,3 @@ export {
 export { LEARN_ITEM } from './declared/implied-rules.ts';
 export { findBridgePath } from './verdict/bridge-path.ts';
 export { REPOSITORY_API } from './advice/forges.ts';
-export { validItem } from './declared/item-spelling.ts';

@@ -27,7 +27,6 @@ export {
   type Numbers,
 } from './identity-allocator.ts';
 export {
-  ALIAS_LABEL,
   CLUSTER_LABEL,
   labelledCluster,
   type Label,

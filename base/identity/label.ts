@@ -40,12 +40,6 @@ export const NETWORK_LABEL = 'weir:network';
  */
 export const NAME_LABEL = 'weir:name';
 
-/**
- * Key of the label with a denied DNS name or pattern that matches a name of the container, such as a network alias. A
- * container has it only once a rule denies that name.
- */
-export const ALIAS_LABEL = 'weir:alias';
-
 /** Key of the label with the name of another cluster. Only containers of that cluster have it. */
 export const CLUSTER_LABEL = 'weir:cluster';
 

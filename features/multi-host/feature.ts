@@ -12,7 +12,6 @@ import {
   type Feature,
   storeSubsystem,
 } from '../../base/feature/index.ts';
-import { ALIAS_LABEL } from '../../base/identity/index.ts';
 import type { Watch } from '../../base/kvstore/index.ts';
 import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
 import type { Cluster, Question } from '../../cluster/index.ts';
@@ -32,7 +31,6 @@ import {
   servicesSubsystem,
 } from '../../network/feature.ts';
 import { type Extensions, namedService } from '../../network/index.ts';
-import { containerNamesIn } from '../../policy/index.ts';
 import type { MembershipHooks } from './cluster/sources.ts';
 import { encryptionRoutes, openEncryptionReports } from './cluster/encryption.ts';
 import { openProbing } from './cluster/health.ts';
@@ -41,6 +39,7 @@ import { auditMembers, clusterMetrics, clusterRoutes } from './cluster/routes.ts
 import { multiHostOptions } from './cluster/multi-host-options.ts';
 import { openClusterSync } from './cluster/sync.ts';
 import type { ClusterContainers } from './containers/containers.ts';
+import { listDnsNames } from './containers/remote-containers.ts';
 import { hostsUsing } from './definitions/network-users.ts';
 import { Encryption, removeEncryption } from './encryption/encryption.ts';
 import { compareWireguardPrograms } from './encryption/wireguard-process.ts';
@@ -130,10 +129,6 @@ export const multiHostSubsystem = defineSubsystem({
             routing: config.routing,
             aliasesOf: (container, network) => runtime.aliasesOf(container, network),
             hasPolicy: () => policy.isCaughtUp,
-            aliasLabelsOf: (labels) =>
-              containerNamesIn(policyLabels.rulesOf(labels)).filter((name) =>
-                name.startsWith(`${ALIAS_LABEL}=`),
-              ),
             onLabels: (labels) => void policyLabels.follow(policyLabels.rulesOf(labels)),
           });
     if (traffic.hosts !== undefined) inputs.questions.connect(traffic.hosts);
@@ -159,7 +154,12 @@ function extendNetwork(
   node: string,
 ): void {
   extensions.endpointDatapath.set((datapath) => containers.publishing(datapath));
-  extensions.confirmJoin.set((key) => containers.denials.confirm(key));
+  extensions.remoteNames.set(() =>
+    Array.from(containers.others, ([key, container]) => {
+      const { name, network, labels } = container;
+      return { name, network, labels, dnsNames: listDnsNames(container), addresses: key.split('/').slice(1) };
+    }),
+  );
   extensions.remoteContainers.set(() =>
     [...containers.others].map(([key, { identity }]) => {
       const [host = '', address = ''] = key.split('/');

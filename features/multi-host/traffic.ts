@@ -9,7 +9,6 @@ import type { Datapath, NameMap, Routing } from '../../network/datapath/index.ts
 import type { Runtime } from '../../network/endpoint/index.ts';
 import type { MultiHostOptions } from './options.ts';
 import { ClusterBackends } from './containers/backends.ts';
-import type { ClusterContainersOptions } from './containers/options.ts';
 import type { SharedBackend } from './containers/shared-container.ts';
 import { ClusterContainers } from './containers/containers.ts';
 import type { HostHealth } from './health/host-health.ts';
@@ -25,7 +24,6 @@ interface Options extends MultiHostOptions {
   hasPolicy: () => boolean;
   /** Called with the labels of containers of other hosts. */
   onLabels: (labels: readonly string[]) => void;
-  aliasLabelsOf: ClusterContainersOptions['aliasLabelsOf'];
 }
 
 /**
@@ -37,7 +35,7 @@ export function openTraffic(
 ): Subsystem & { containers: ClusterContainers; hosts: ClusterHosts } {
   const { cluster, store, datapath, networks, services, address, routing, hasPolicy, onLabels, log } =
     options;
-  const { health, aliasesOf, aliasLabelsOf } = options;
+  const { health, aliasesOf } = options;
   const backends = new ClusterBackends({
     services,
     log,
@@ -65,7 +63,6 @@ export function openTraffic(
     backends,
     backendOf: (containerId, endpoint) => backendField(options, containerId, endpoint),
     aliasesOf,
-    aliasLabelsOf,
     networks,
     hasPolicy,
     onLabels,
@@ -87,7 +84,7 @@ export function openTraffic(
     hosts.close();
     containers.close();
   };
-  return { containers, hosts, restore, serve, close, comparisons: [containers.denials.comparison] };
+  return { containers, hosts, restore, serve, close };
 }
 
 /**

@@ -22,6 +22,8 @@ export interface ParsedTrace extends api.TraceRequest {
   backends?: api.TraceParty[];
   /** The DNS name that has resolved to the destination. */
   destinationName?: string | undefined;
+  /** Set if `destinationName` is a name of a container, which the source has to look up. */
+  isLocalName?: true;
   /** Set if the connection comes through a published port. The caller then applies the host firewall to that port. */
   isPublished?: boolean;
   /** With `isPublished`: the host that has that port. */
@@ -97,7 +99,7 @@ export interface TraceSources extends EndpointSources, EdgeSources {
     | 'ports'
     | 'uplinks'
   >;
-  endpoints: EndpointSources['endpoints'] & Pick<Endpoints, 'aliases'>;
+  endpoints: EndpointSources['endpoints'] & Pick<Endpoints, 'names'>;
   learnedNames: Pick<LearnedNames, 'list' | 'refused'>;
   secrets: { get: SecretLookup };
   requests: { limits(): ProxyLimits };

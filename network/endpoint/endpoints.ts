@@ -14,7 +14,7 @@
  */
 import { BugError, KeyedLock, Listeners, UserError } from '../../base/core/index.ts';
 import type { Attachment } from '../datapath/index.ts';
-import { ContainerAliases } from './container-aliases.ts';
+import { ContainerNames } from './container-names.ts';
 import { ContainerFinder } from './container-finder.ts';
 import { ContainerRoutes, type FamilyRouting } from './container-routes.ts';
 import type { Container, EndpointFacts, PodFacts } from './contract.ts';
@@ -32,6 +32,7 @@ import {
   isOnWeirNetwork,
 } from './endpoint.ts';
 import type { EndpointsOptions } from './options.ts';
+import { DeniedPrivateNames } from './private-names.ts';
 import { portsOn, PublishedPorts } from './published-ports.ts';
 import type { EndpointRequest, JoinRequest, PublishRequest } from './requests.ts';
 import { formerHolder, requireSpace, Sandboxes, listSandboxes } from './sandboxes.ts';
@@ -52,7 +53,8 @@ export class Endpoints {
   readonly onContainer = new Listeners<[Pick<Endpoint, 'networkId' | 'runtime'>, containerId: string]>();
   /** Called when `retryRoutes` has work. */
   readonly onRoutesDue: Listeners;
-  readonly aliases: ContainerAliases;
+  readonly names: ContainerNames;
+  readonly #privateNames: DeniedPrivateNames;
   readonly #options: EndpointsOptions;
   readonly #table: EndpointTable;
   readonly #sandboxes: Sandboxes;
@@ -68,8 +70,9 @@ export class Endpoints {
   constructor(options: EndpointsOptions) {
     this.#options = options;
     this.#table = new EndpointTable(options);
-    this.aliases = new ContainerAliases(options, this.#table, (sandbox) => this.#updateOwners(sandbox));
-    this.#sandboxes = new Sandboxes(options, this.#table, this.aliases);
+    this.names = new ContainerNames(options, this.#table);
+    this.#privateNames = new DeniedPrivateNames(options);
+    this.#sandboxes = new Sandboxes(options, this.#table, this.#privateNames);
     this.#routes = new ContainerRoutes(options);
     this.onRoutesDue = this.#routes.onDue;
     this.#finder = new ContainerFinder(options, this.#table, (id, name) => this.setNetworkName(id, name));
@@ -167,7 +170,6 @@ export class Endpoints {
         `restore endpoint ${endpoint.key}`,
         async () => {
           this.#reportOwner(endpoint);
-          await this.aliases.prepare(endpoint);
           await this.#attach(endpoint);
           await this.#options.datapath.restorePorts(endpoint.key, endpoint.ports);
           if (endpoint.state === 'joined') await this.#services.join(endpoint);
@@ -256,9 +258,14 @@ export class Endpoints {
    */
   async updateNames(names: readonly string[]): Promise<void> {
     const isNamed = (endpoint: Endpoint): boolean =>
-      onDemandIdentityNames(endpoint.container).some((name) => names.includes(name)) ||
-      this.aliases.aliasLabelsOf(endpoint, names).length > 0;
+      onDemandIdentityNames(endpoint.container).some((name) => names.includes(name));
     for (const sandbox of listSandboxes(this.#table.all().filter(isNamed))) await this.#updateOwners(sandbox);
+  }
+
+  /** Updates the identities of containers whose `--add-host` has an address that this host or a service has gained or lost. */
+  async updatePlaces(): Promise<void> {
+    const outdated = this.#table.all().filter((each) => this.#privateNames.isOutdated(each));
+    await allFinished(Array.from(listSandboxes(outdated), (sandbox) => this.#updateOwners(sandbox)));
   }
 
   /** Updates the identity of a container after a change of `allowIn`, `addressLabels` or `guestLabels`. */
@@ -404,7 +411,7 @@ export class Endpoints {
     await this.#steps.withRollback(
       async () => {
         await this.#services.join(endpoint);
-        await this.aliases.join(endpoint);
+        this.names.check(endpoint);
         await this.#sandboxLocks.run(sandbox, () => {
           this.#addToSandbox(endpoint, sandbox);
           return allFinished([
@@ -412,8 +419,6 @@ export class Endpoints {
             this.#table.persist(endpoint),
           ]);
         });
-        await this.#options.confirmJoin?.(endpoint.key);
-        await this.aliases.hold(endpoint);
       },
       () => this.#undoJoin(endpoint, sandbox),
     );
@@ -465,7 +470,6 @@ export class Endpoints {
       () => this.#services.join(endpoint),
       [endpoint],
     );
-    await this.aliases.prepare(endpoint);
     await this.#updateOwners(endpoint.sandbox);
     await this.#updateRoutes(endpoint.sandbox);
     await this.#table.persist(endpoint);

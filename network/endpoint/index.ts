@@ -34,7 +34,7 @@ export { isOfDocker } from './requests.ts';
 export { RuntimeNetworks, type ConfiguredContainers } from './runtime-networks.ts';
 export type { DockerNetworkSpec, NetworkSpecs } from './network-specs.ts';
 export { namesNetwork, usedSubnets, type Network, Networks } from './networks.ts';
-export { PolicyLabels, type RequestProxy } from './policy-labels.ts';
+export { PolicyLabels, type RequestProxy, shortened } from './policy-labels.ts';
 export type {
   EndpointAddresses,
   EndpointRequest,

@@ -1,6 +1,6 @@
 /** What `Endpoints` (endpoints.ts) and its helpers need from the rest of the agent. */
 import type { Log } from '../../base/core/index.ts';
-import type { AliasOptions } from './container-aliases.ts';
+import type { NameOptions } from './container-names.ts';
 import type {
   EndpointDatapath,
   IdentitySource,
@@ -16,8 +16,8 @@ import type { SandboxOptions } from './sandboxes.ts';
 export interface EndpointsOptions
   extends
     Pick<SandboxOptions, 'allowIn' | 'addressLabels' | 'guestLabels'>,
-    Pick<AliasOptions, 'aliasLabels' | 'denials'> {
-  runtime: Pick<Runtime, 'containerIn' | 'identify'> & AliasOptions['runtime'];
+    Pick<NameOptions, 'denials' | 'remoteNames'> {
+  runtime: Pick<Runtime, 'containerIn' | 'identify'> & NameOptions['runtime'];
   log: Log;
   records: Records;
   networks: Networks;
@@ -34,8 +34,6 @@ export interface EndpointsOptions
   membership?: Membership;
   /** Whether the name of a container is part of its identity. Default: never. */
   hasName?: (name: string) => boolean;
-  /** Resolves when the rules of a new endpoint hold on other hosts. Its identity may change meanwhile. */
-  confirmJoin?: (key: string) => Promise<void> | undefined;
   /** Called for each address when its container is known. */
   onOwner?: (address: string, container: { id: string; name: string }) => void;
 }

@@ -136,13 +136,3 @@ test('a check ahead accepts a wrong rule while rules in labels are off', async (
   );
   assert.deepEqual(await labels.checkAhead(memberOf({ labels: { 'weir.egress': 'db:99999' } })), []);
 });
-
-test('identities need a label for each denied name, unless adding it has failed', async () => {
-  const labels = policyLabels();
-  labels.onNames.add(async (names) => assert.ok(!names.includes('b.io'), 'full'));
-  const join = (entry: string) =>
-    labels.before(NEXT).join(memberOf({ labels: { 'weir.egress-deny': entry } }));
-  await join('a.io:22, a.io:23');
-  await assert.rejects(join('b.io'), /full/);
-  assert.deepEqual(labels.aliasLabels, ['weir:alias=a.io']);
-});

@@ -19,7 +19,7 @@ import {
   type Log,
   UserError,
 } from '../../base/core/index.ts';
-import { ALIAS_LABEL, formatLabel, networkLabel } from '../../base/identity/index.ts';
+import { formatLabel, networkLabel } from '../../base/identity/index.ts';
 import {
   checkExemptNames,
   checkOtherKeys,
@@ -92,8 +92,6 @@ export class PolicyLabels {
   readonly #declared: DeclaredRules;
   /** The container names that rules use, and that are therefore part of identities. */
   readonly #names = new Set<string>();
-  /** The labels `weir:alias=NAME` among `#names`. */
-  #aliasLabels: readonly string[] = [];
   /** The container names that could not be added to identities, each with the error. */
   readonly #unaddedNames = new Map<string, string>();
   readonly #changes = new KeyedLock();
@@ -176,27 +174,17 @@ export class PolicyLabels {
     return this.#names.has(name);
   }
 
-  /** The labels `weir:alias=NAME` that rules need, where NAME is a denied DNS name or pattern. */
-  get aliasLabels(): readonly string[] {
-    return this.#aliasLabels;
-  }
-
   /** Makes the container names that these rules use a part of identities. */
   async use(rules: readonly Rule[]): Promise<void> {
     if (containerNamesIn(rules).length === 0) return;
     await this.#changes.run('', async () => {
       const added = containerNamesIn(rules).filter((name) => !this.#names.has(name));
       if (added.length === 0) return;
-      const before = this.#aliasLabels;
-      this.#aliasLabels = [
-        ...new Set([...before, ...added.filter((name) => name.startsWith(`${ALIAS_LABEL}=`))]),
-      ];
       for (const name of added) this.#names.add(name);
       try {
         await Promise.all(this.onNames.emit(added));
       } catch (error) {
         for (const name of added) this.#names.delete(name);
-        this.#aliasLabels = before;
         throw error;
       }
     });
@@ -347,6 +335,7 @@ export class LabelMistakes {
   }
 }
 
-function shortened(list: string[], most = MAX_SHOWN): string[] {
+/** Returns the first texts of a list, and one that counts the others. */
+export function shortened(list: string[], most = MAX_SHOWN): string[] {
   return list.length > most ? [...list.slice(0, most), `and ${list.length - most} more`] : list;
 }

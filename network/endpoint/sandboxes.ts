@@ -18,10 +18,10 @@ import {
   secretLabels,
 } from '../../policy/index.ts';
 import type { Owner } from '../datapath/index.ts';
-import type { ContainerAliases } from './container-aliases.ts';
 import type { Container, EndpointDatapath, IdentitySource, LabelFilter } from './contract.ts';
 import { type Endpoint, endpointAddresses, isOnWeirNetwork } from './endpoint.ts';
 import type { Network, Networks } from './networks.ts';
+import type { DeniedPrivateNames } from './private-names.ts';
 import { isOfDocker } from './requests.ts';
 import type { EndpointTable } from './table.ts';
 
@@ -56,16 +56,16 @@ const INIT = { id: RESERVED.init, labels: ['reserved:init'] };
 export class Sandboxes {
   readonly #options: SandboxOptions;
   readonly #table: Pick<EndpointTable, 'setContainer'>;
-  readonly #aliases: ContainerAliases;
+  readonly #privateNames: DeniedPrivateNames;
 
   constructor(
     options: SandboxOptions,
     table: Pick<EndpointTable, 'setContainer'>,
-    aliases: ContainerAliases,
+    privateNames: DeniedPrivateNames,
   ) {
     this.#options = options;
     this.#table = table;
-    this.#aliases = aliases;
+    this.#privateNames = privateNames;
   }
 
   /**
@@ -93,8 +93,7 @@ export class Sandboxes {
     const noWorld = networks.every((network) => network.internal);
     for (const [at, member] of members.entries()) {
       const fields = member.port ? { groups: [networks[at]!.group], noWorld } : shared;
-      if (this.#aliases.isHeld(member)) await this.#updateOne(member, undefined, { ...fields, groups: [] });
-      else await this.#updateOne(member, labels, fields);
+      await this.#updateOne(member, labels, fields);
     }
   }
 
@@ -105,11 +104,8 @@ export class Sandboxes {
     if (container === undefined || names.length < networks.length) return undefined;
     for (const member of members)
       if (member.container === undefined) this.#table.setContainer(member, container);
-    const ofMembers = [
-      ...names.map(networkLabel),
-      ...members.flatMap((each) => this.#aliases.labelsOf(each)),
-    ];
-    return [...this.#labelsOfContainer(container), ...new Set(ofMembers)];
+    const ofNetworks = new Set(names.map(networkLabel));
+    return [...this.#labelsOfContainer(container), ...ofNetworks, ...this.#privateNames.labelsOf(container)];
   }
 
   #labelsOfContainer(container: Container): string[] {

@@ -6,7 +6,7 @@ import type { Endpoints } from './endpoints.ts';
 
 /**
  * Returns the line `endpoints` of `weir status`: a failure if an endpoint does not work, and a warning while one waits
- * for its container's labels or aliases.
+ * for its container's labels.
  */
 export function endpointsStatus(endpoints: Endpoints): api.Component {
   const list = endpoints.list();
@@ -18,8 +18,5 @@ export function endpointsStatus(endpoints: Endpoints): api.Component {
     const name = broken.containerName || broken.key.slice(0, 12);
     return { state: 'failure', message: `${message}; restart ${name}: ${broken.problem}${more}` };
   }
-  const [overdue, ...further] = endpoints.aliases.warnings;
-  if (overdue === undefined) return { state: waiting > 0 ? 'warning' : 'ok', message };
-  const more = further.length > 0 ? `, and ${further.length} more like it` : '';
-  return { state: 'warning', message: `${message}; ${overdue}${more}` };
+  return { state: waiting > 0 ? 'warning' : 'ok', message };
 }

@@ -110,13 +110,11 @@ test('a denied name of --add-host follows the addresses of the host and of servi
   assert.equal(placeIn(await openNode(t, first.store, undefined, true)), 'service');
 });
 
-test('a join fails if other hosts do not confirm it, and its identity can change while it waits', async (t) => {
+test('a denial by name leaves the identity of its server as it is, and the status names the entry', async (t) => {
   const extensions = new Extensions();
-  const node = await openNode(t, memoryStore(), extensions);
-  extensions.confirmJoin.set(async (key) => {
-    await node.policyLabels.follow(node.policyLabels.rulesOf(['weir:egress-deny=web.app:22']));
-    assert.ok(node.labelsOf(key)?.includes('weir:alias=web.app'));
-    throw new Error('unconfirmed');
-  });
-  await assert.rejects(node.run('web'), /unconfirmed/);
+  const { run, labelsOf } = await openNode(t, memoryStore(), extensions);
+  await run('client', { 'weir.egress-deny': '*.app:22' });
+  await run('web');
+  assert.deepEqual(labelsOf('web'), [APP]);
+  assert.match(String(extensions.policyWarnings.flatMap((list) => list())), /of client: .*\(add web:22\)/);
 });

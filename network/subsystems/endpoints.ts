@@ -6,7 +6,7 @@
 import {
   BugError,
   type Comparison,
-  type Listeners,
+  Listeners,
   monotonicClock,
   type Subsystem,
   type Supervisor,
@@ -21,6 +21,7 @@ import {
   Endpoints,
   endpointsStatus,
   guestLabels,
+  shortened,
   withoutTasks,
   isMountedNamespace,
   withSourceLabel,
@@ -34,6 +35,8 @@ import { policySubsystem } from './policy.ts';
 import { servicesSubsystem } from './services.ts';
 
 const RETRY_ROUTES_MS = 1_000;
+/** The number of entries of `weir.egress-deny` that the status names. Further ones are only counted. */
+const MAX_WARNINGS = 10;
 
 /**
  * Provides one `Runtime` for the containers of all runtimes. Subsystems that need only this one work with any runtime.
@@ -85,15 +88,11 @@ export const endpointsSubsystem = defineSubsystem({
         wrapped(policyLabels.before(withoutTasks(services)), extensions.memberships),
       ),
       hasName: (name) => policyLabels.hasName(name),
-      aliasLabels: () => policyLabels.aliasLabels,
       denials:
         config.policyLabels === 'off'
           ? undefined
-          : {
-              forwarderOf: (address) => forwarderOf(datapath, address),
-              use: (labels) => policyLabels.use(policyLabels.rulesOf(labels)),
-            },
-      confirmJoin: (key) => extensions.confirmJoin.value?.(key),
+          : { forwarderOf: (address) => forwarderOf(datapath, address) },
+      remoteNames: () => extensions.remoteNames.value?.() ?? [],
       allowIn: (sandbox) => extensions.allowIn.value?.(sandbox),
       addressLabels: (labels, addresses) =>
         extensions.addressLabels.flatMap((find) => find(labels, addresses)),
@@ -103,14 +102,16 @@ export const endpointsSubsystem = defineSubsystem({
       now: () => monotonicClock.now(),
     });
     datapath.onLinkChange.add(() => endpoints.completeRoutes());
+    const onAddresses = new Listeners();
     for (const changes of [
       datapath.ipcache.onHost,
       datapath.floating.onChange,
       datapath.balancer.onAddresses,
     ])
-      changes.add(() => endpoints.aliases.onDue.emit());
+      changes.add(() => onAddresses.emit());
     // Services get their addresses only after the endpoints are restored. After a failure, the task tries again.
-    extensions.beforeCommit.push(async () => void (await endpoints.aliases.retry().catch(() => {})));
+    extensions.beforeCommit.push(() => endpoints.updatePlaces().catch(() => {}));
+    extensions.policyWarnings.push(() => shortened(endpoints.names.warnings, MAX_WARNINGS));
     guests.onChange.add((owners) => updateContainers(endpoints, owners));
     return {
       endpoints,
@@ -118,7 +119,7 @@ export const endpointsSubsystem = defineSubsystem({
       status: { endpoints: () => endpointsStatus(endpoints) },
       comparisons: compareMaps(datapath),
       restore: () => datapath.restoreEndpoints(() => endpoints.restore()),
-      ...retrying(endpoints, inputs.supervisor),
+      ...retrying(endpoints, inputs.supervisor, onAddresses),
     };
   },
 });
@@ -134,8 +135,12 @@ function forwarderOf(
   return [...sources.host, ...sources.floating, ...others].includes(address) ? 'host' : undefined;
 }
 
-/** Returns the steps of two tasks, which run only while a container lacks its routes or its aliases. */
-function retrying(endpoints: Endpoints, supervisor: Supervisor): Pick<Subsystem, 'serve' | 'close'> {
+/** Returns the steps of two tasks, which run while a container lacks its routes, and after `onAddresses`. */
+function retrying(
+  endpoints: Endpoints,
+  supervisor: Supervisor,
+  onAddresses: Listeners,
+): Pick<Subsystem, 'serve' | 'close'> {
   const tasks: Task[] = [];
   const start = (name: string, onDue: Listeners, run: () => Promise<number | undefined>): void => {
     const task = supervisor.start({ name, run });
@@ -147,7 +152,9 @@ function retrying(endpoints: Endpoints, supervisor: Supervisor): Pick<Subsystem,
       start('update the routes of containers', endpoints.onRoutesDue, async () =>
         (await endpoints.retryRoutes()) ? undefined : RETRY_ROUTES_MS,
       );
-      start('read the aliases of containers', endpoints.aliases.onDue, () => endpoints.aliases.retry());
+      start('follow the addresses of --add-host', onAddresses, () =>
+        endpoints.updatePlaces().then(() => undefined),
+      );
     },
     close: async () => void (await Promise.all(tasks.map((task) => task.stop()))),
   };

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { RESERVED } from '../../base/identity/index.ts';
-import { containerNamesIn } from '../report/rule-report.ts';
 import { passesOtherProtocols } from '../requests/server-name.ts';
 import { Container } from '../resolve/container.test-support.ts';
 import { decide } from '../resolve/decide.ts';
@@ -10,9 +9,7 @@ import { type Place, placeLabel, placeRules } from './denied-places.ts';
 const container = (id: number, ...labels: string[]) => ({ id, labels: [...labels, 'weir:network=front'] });
 const PEERS = {
   host: { id: RESERVED.host, labels: ['reserved:host'] },
-  web: container(300, 'weir:alias=web'),
-  fixed: container(301, 'weir:alias=10.210.0.9'),
-  other: container(302),
+  web: container(300),
 };
 
 /** Returns the peers and ports that a container with these labels is denied. */
@@ -21,7 +18,7 @@ function denied(
   targets = ['22', '23', '443', '443/17'],
   mode: 'on' | 'off' = 'on',
 ): string[] {
-  const { entries } = new Container(labels, { mode }).resolve(PEERS.web, PEERS.fixed, PEERS.other);
+  const { entries } = new Container(labels, { mode }).resolve(PEERS.web);
   return Object.entries(PEERS).flatMap(([name, peer]) => {
     const ports = targets.filter((target) => {
       const [port, protocol = 6] = target.split('/').map(Number);
@@ -36,8 +33,8 @@ function denied(
 
 test("a place is denied on the entry's ports, except where the proxy decides", () => {
   const at = (place: Place, entry: string): string[] => denied([placeLabel(place, entry)]);
-  assert.deepEqual(at({ container: 'web' }, 'a.io:22'), ['web 22']);
-  assert.deepEqual(at({ address: '10.210.0.9' }, '.a.io'), ['fixed 22 23 443/17']);
+  assert.deepEqual(at('host', 'a.io:22'), ['host 22']);
+  assert.deepEqual(at('host', '.a.io'), ['host 22 23 443/17']);
   assert.deepEqual(at('host', 'a.io:443 PUT /a'), ['host 443/17']);
   assert.deepEqual(denied([placeLabel('host', 'a.io')], undefined, 'off'), []);
 });
@@ -61,10 +58,10 @@ test('a place refuses other protocols than TLS on port 443, in which the proxy c
   assert.deepEqual(['192.0.2.7:443', '192.0.2.8:443'].map(passes), [false, true]);
 });
 
-test('the rule of a place names its entry, and needs an alias label at the container', () => {
-  const rules = placeRules('container:web a.io:22');
+test('the rule of a place names its entry, and a stored place of an earlier release denies nothing', () => {
+  const rules = placeRules('host a.io:22');
   assert.deepEqual(rules[0]?.labels, ['weir:from=weir.egress-deny=a.io:22']);
-  assert.deepEqual(containerNamesIn(rules), ['weir:alias=web', 'weir:alias=a.io']);
+  assert.deepEqual(denied(['weir:egress-deny-at=container:web a.io:22', 'weir:alias=a.io']), []);
   assert.deepEqual(['', 'host db:22'].flatMap(placeRules), []);
 });
 

@@ -2,28 +2,24 @@
  * Extends a denied DNS name of `weir.egress-deny` to the places where the datapath cannot recognise the name by a DNS
  * answer.
  *
- * A container can define a name for itself, with `--add-host` or `--link`. Its identity then gets a label with the place
- * to which the name leads, and the entry. For example, `weir:egress-deny-at=192.0.2.7 git.example:22` denies port 22 of
- * that address. A place is an address, `container:NAME`, `host` with the ports that it publishes, or `service` for the ports
- * of all services.
+ * A container can define a name for itself with `--add-host`. Its own identity then gets a label with the place to which
+ * the name leads, and the entry. For example, `weir:egress-deny-at=192.0.2.7 git.example:22` denies port 22 of that address.
+ * A place is an external address, `host` with the ports that it publishes, or `service` for the ports of all services.
  */
-import { ipFamily } from '../../base/core/index.ts';
-import { ALIAS_LABEL } from '../../base/identity/index.ts';
+import { ipFamily, tryAddress } from '../../base/core/index.ts';
 import { HTTP, sharesTcpPort } from '../parse/ports.ts';
 import type { EgressItem, Rule } from '../rule.ts';
-import { aliasSelectors, denyRules, WEB_PORTS } from './egress-deny.ts';
+import { denyRules, mayLeadInside, WEB_PORTS } from './egress-deny.ts';
 
 export const PLACE_LABEL = 'weir:egress-deny-at';
-const CONTAINER = 'container:';
 
-export type Place = { address: string } | { container: string } | 'host' | 'service';
+export type Place = { address: string } | 'host' | 'service';
 
 export function placeLabel(place: Place, entry: string): string {
-  if (typeof place === 'string') return `${PLACE_LABEL}=${place} ${entry}`;
-  return `${PLACE_LABEL}=${'address' in place ? place.address : CONTAINER + place.container} ${entry}`;
+  return `${PLACE_LABEL}=${typeof place === 'string' ? place : place.address} ${entry}`;
 }
 
-/** Returns the rule for the value of such a label. */
+/** Returns the rule for the value of such a label. A stored identity may have an unknown place, which denies nothing. */
 export function placeRules(value: string): Rule[] {
   const [, place = '', entry = ''] = /^(\S+) (.*)$/s.exec(value) ?? [];
   const [rule] = denyRules(entry, undefined);
@@ -35,12 +31,11 @@ export function placeRules(value: string): Rule[] {
 }
 
 function peersAt(place: string): EgressItem[] {
-  const named = (name: string): EgressItem => ({ toEndpoints: [{ matchLabels: { [ALIAS_LABEL]: name } }] });
   if (place === 'host') return [{ toEntities: [place] }, { toFrontends: [place] }];
   if (place === 'service') return [{ toFrontends: [place] }];
-  if (place.startsWith(CONTAINER)) return [named(place.slice(CONTAINER.length))];
-  // A CIDR never matches a container, so one with this address gets an alias label.
-  return [{ toCIDR: [`${place}/${ipFamily(place) === 4 ? 32 : 128}`] }, named(place)];
+  return tryAddress(place) === undefined
+    ? []
+    : [{ toCIDR: [`${place}/${ipFamily(place) === 4 ? 32 : 128}`] }];
 }
 
 /**
@@ -53,7 +48,7 @@ export function withQuicDenials(rules: readonly Rule[]): Rule[] {
 
 function quicDenial(original: Rule): Rule[] {
   const { denies, ...rule } = original;
-  if (denies === undefined || denies.isWhole || aliasSelectors(original).length === 0) return [];
+  if (denies === undefined || denies.isWhole || !mayLeadInside(original)) return [];
   const ports = WEB_PORTS.map(String)
     .filter((port) => port !== HTTP.port && sharesTcpPort(denies.ports, [{ port, protocol: 'TCP' }]))
     .map((port) => ({ port, protocol: 'UDP' as const }));

@@ -6,7 +6,6 @@ import { decideRequest } from '../requests/match.ts';
 import { otherProtocolRule, passthroughFilter } from '../requests/server-name.ts';
 import { containerNamesIn } from '../report/rule-report.ts';
 import { Container } from '../resolve/container.test-support.ts';
-import { decide } from '../resolve/decide.ts';
 import { decideFilter } from '../resolve/request-entry.ts';
 import { checkPolicyLabels, doubtsAbout } from './declared-rules.ts';
 import {
@@ -373,27 +372,8 @@ test('a rule that denies no request does not hold at hosts', () => {
   assert.equal(holdsAtHosts({ endpointSelector: {} }), false);
 });
 
-test('a container with a denied alias is denied like an address of the name', () => {
-  const denied = (entry: string, alias: string): string => {
-    const peer = { id: 300, labels: [`weir:alias=${alias}`, 'weir:network=front'] };
-    const { entries } = new Container([`weir:egress-deny=${entry}`]).resolve(peer);
-    const isDenied = (target: string): boolean => {
-      const [port, protocol = 6] = target.split('/').map(Number);
-      const query = { direction: 'egress', peer, sameNetwork: true, protocol, port: port! } as const;
-      return decide(entries, query).verdict === 'deny';
-    };
-    return ['22', '23', '443', '443/17'].filter(isDenied).join(' ');
-  };
-  assert.equal(denied('a.io:22', 'a.io'), '22');
-  assert.equal(denied('a.io:22', 'b.io'), '');
-  assert.equal(denied('.io:22', '**.io'), '22');
-  assert.equal(denied('a.io', 'a.io'), '22 23 443/17', 'the proxy decides on TCP port 443');
-  assert.equal(denied('a.io:443 PUT', 'a.io'), '443/17');
-  assert.equal(denied('*:22', '**.**'), '', '* is only for public sites');
-});
-
 test('a name that is denied as a whole refuses other protocols than TLS at its container, but at no address', () => {
-  const server = { id: 300, labels: ['weir:alias=a.io', 'weir:network=front'] };
+  const server = { id: 300, labels: ['weir:name=a.io', 'weir:network=front'] };
   const client = new Container(['weir:egress-deny=a.io']);
   const ofServer = client
     .resolve(server)
@@ -404,8 +384,8 @@ test('a name that is denied as a whole refuses other protocols than TLS at its c
   );
 });
 
-test('a denied request leaves the other sites of a container with that alias open on port 80', () => {
-  const server = { id: 300, labels: ['weir:alias=a.io', 'weir:network=front'] };
+test('a denied request leaves the other sites of this host open on port 80', () => {
+  const server = { id: RESERVED.host, labels: ['reserved:host'] };
   const anyHost = (port: number): boolean => {
     const { requests } = new Container([`weir:egress-deny=a.io:${port} /a tool x`]).resolve(server);
     return requests.some(({ peer, near }) => peer === server.id && near?.denied?.[0]?.match.anyHost);
@@ -413,12 +393,12 @@ test('a denied request leaves the other sites of a container with that alias ope
   assert.deepEqual([80, 3000].map(anyHost), [false, true]);
 });
 
-test('identities need the denied names, also those of weir protect, but not those that concern no container', () => {
+test('identities need only the name of a container that an entry has exactly, also an entry of weir protect', () => {
   const namesOf = (entry: string): string[] => containerNamesIn(denyRules(entry, undefined));
-  assert.deepEqual(namesOf('.a.io:22'), ['a.io', 'weir:alias=a.io', 'weir:alias=**.a.io']);
+  assert.deepEqual(namesOf('.a.io:22'), ['a.io']);
   assert.deepEqual(namesOf('*:22, host:80 DELETE, 10.0.0.0/8'), []);
   const labels = ['weir:protect=shop', 'weir:egress-deny=a.io:22/tcp'];
-  assert.deepEqual(containerNamesIn([{ labels, endpointSelector: {} }]), ['a.io', 'weir:alias=a.io']);
+  assert.deepEqual(containerNamesIn([{ labels, endpointSelector: {} }]), ['a.io']);
 });
 
 test('the denials of a name are those that can concern a container', () => {

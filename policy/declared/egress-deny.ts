@@ -9,7 +9,6 @@
  * as in `.example.com`, stands for that name and all names below it.
  */
 import { type LabelKey, UserError } from '../../base/core/index.ts';
-import { ALIAS_LABEL } from '../../base/identity/index.ts';
 import { HTTP, HTTPS, sharesTcpPort, withoutPort } from '../parse/ports.ts';
 import { hasRequest } from '../requests/denials.ts';
 import { HOUSEKEEPING, type Operations, withoutValue } from '../requests/operations.ts';
@@ -268,32 +267,9 @@ export function isForPublicServers({ denies, unwantedBy }: Rule): boolean {
   return denies?.site.name === PUBLIC_NAMES || unwantedBy !== undefined;
 }
 
-/**
- * Returns the selector for the containers that have a rule's denied name, as by a network alias. They count as addresses of
- * the name. Docker answers for them itself, so no DNS answer would show them.
- */
-export function aliasSelectors(rule: Rule): LabelSelector[] {
-  const site = rule.denies?.site;
-  if (site === undefined || site.isHost || isForPublicServers(rule)) return [];
-  return [{ matchLabels: { [ALIAS_LABEL]: site.name } }];
-}
-
-/**
- * Returns the labels `weir:alias=…` among `labels` that a container gets. Patterns match its `names`, which are in lower
- * case. `others`, such as its addresses, match only as a whole.
- */
-export function matchingAliases(
-  labels: readonly string[],
-  names: readonly string[],
-  others: readonly string[],
-): string[] {
-  return labels.filter((label) => {
-    const value = label.slice(ALIAS_LABEL.length + 1);
-    return (
-      label.startsWith(`${ALIAS_LABEL}=`) &&
-      (others.includes(value) || names.some((name) => selectsName(value, name)))
-    );
-  });
+/** Whether a rule denies a DNS name that a container or a host may have. */
+export function mayLeadInside(rule: Rule): boolean {
+  return rule.denies !== undefined && rule.denies.site.isHost !== true && !isForPublicServers(rule);
 }
 
 /**
@@ -386,8 +362,6 @@ export function narrowDenials(text: string, allowed: readonly string[]): string[
 
 /** Returns a function that finds the denials in the label's value which concern a container or a host with a name. */
 export function denialsAtContainer(text: string): (name: string) => NameDenial[] {
-  const all = denyRules(text, undefined).flatMap(
-    (rule) => (aliasSelectors(rule).length > 0 && rule.denies) || [],
-  );
+  const all = denyRules(text, undefined).flatMap((rule) => (mayLeadInside(rule) && rule.denies) || []);
   return (name) => all.filter(({ site }) => selectsName(site.name, name.toLowerCase()));
 }

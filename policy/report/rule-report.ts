@@ -4,14 +4,12 @@
  */
 import { cidrContains, parseCidr, TCP } from '../../base/core/index.ts';
 import {
-  ALIAS_LABEL,
   isChangingPodKey,
   isMeshIdentity,
   NAME_LABEL,
   POD_SOURCE,
   RESERVED,
 } from '../../base/identity/index.ts';
-import { aliasSelectors } from '../declared/egress-deny.ts';
 import { namesSsh } from '../host/host-policy.ts';
 import { type Host, selectsHost } from '../host/host-rules.ts';
 import { hasAllPorts, toPortRanges } from '../host/open-ports.ts';
@@ -161,8 +159,7 @@ const namesOfRules = new WeakMap<Rule, readonly string[]>();
 
 /**
  * Returns the container names by which rules select subjects and peers. It also returns, as `k8s:KEY`, the keys of those
- * pod labels that are part of an identity only while a rule names them (`isChangingPodKey`), and as
- * `weir:alias=NAME` the denied DNS names.
+ * pod labels that are part of an identity only while a rule names them (`isChangingPodKey`).
  */
 export function containerNamesIn(rules: readonly Rule[]): string[] {
   return rules.flatMap((rule) => namesOfRules.get(rule) ?? readContainerNames(rule));
@@ -171,12 +168,9 @@ export function containerNamesIn(rules: readonly Rule[]): string[] {
 /** Reads the names of one rule and caches them, because most rules stay when a policy changes. */
 function readContainerNames(rule: Rule): readonly string[] {
   const names = withDeniedNames([rule])
-    .flatMap((each) => [...ruleSelectors(each), ...aliasSelectors(each)])
+    .flatMap(ruleSelectors)
     .flatMap(selectorRequirements)
-    .flatMap(({ name, values }) => {
-      if (name === ALIAS_LABEL) return [...values].map((value) => `${name}=${value}`);
-      return name === NAME_LABEL ? [...values] : changingKey(name);
-    });
+    .flatMap(({ name, values }) => (name === NAME_LABEL ? [...values] : changingKey(name)));
   namesOfRules.set(rule, names.length > 0 ? names : NO_NAMES);
   return names;
 }

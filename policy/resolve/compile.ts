@@ -5,7 +5,6 @@
  */
 import { parseCidr } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
-import { aliasSelectors } from '../declared/egress-deny.ts';
 import { clusterDnsSelectors, itemDnsPorts } from './cluster-dns.ts';
 import type { CompiledItem, CompiledPolicy, CompiledRule, PeerSpec } from './compiled-policy.ts';
 import {
@@ -132,9 +131,7 @@ function compileNew(rule: Rule, number: number, cluster: string | undefined): Co
       ...(rule.ingress ?? []).map((item) => compileItem('allow', fromIngress(item, scope), item)),
     ],
     egress: [
-      ...(rule.egressDeny ?? []).flatMap((item) =>
-        compileEgress('deny', withAliases(item, rule), rule, denied),
-      ),
+      ...(rule.egressDeny ?? []).flatMap((item) => compileEgress('deny', item, rule, denied)),
       ...(rule.egress ?? []).flatMap((item) => compileEgress('allow', item, rule, scope)),
     ],
   };
@@ -160,12 +157,6 @@ function compileNew(rule: Rule, number: number, cluster: string | undefined): Co
     enforces: { ingress: enforces(rule, 'ingress'), egress: enforces(rule, 'egress') },
     cluster,
   };
-}
-
-/** Extends an item that denies the addresses of a name to the containers with that name. */
-function withAliases(item: EgressItem, rule: Rule): EgressItem {
-  const toEndpoints = item.toFQDNs === undefined ? [] : aliasSelectors(rule);
-  return toEndpoints.length === 0 ? item : { ...item, toEndpoints };
 }
 
 function compileRequirements(

@@ -3,7 +3,7 @@
  * the datapath redirects its queries to the agent, which forwards only those for allowed names. The "subject" is the
  * container's endpoint, to which the rules apply.
  */
-import { aliasSelectors } from '../declared/egress-deny.ts';
+import { mayLeadInside } from '../declared/egress-deny.ts';
 import { isProtectRule } from '../protected-rules.ts';
 import { passesOtherProtocols } from '../requests/server-name.ts';
 import { listClaims, highest, satisfies } from './authentication.ts';
@@ -145,7 +145,7 @@ export function addressDenials(
 ): (name: string) => number {
   return ruleFinder(
     new SubjectPolicy(policy, subject, [], context),
-    ({ rule }) => rule.denies?.needsAddress === true && aliasSelectors(rule).length > 0,
+    ({ rule }) => rule.denies?.needsAddress === true && mayLeadInside(rule),
   );
 }
 

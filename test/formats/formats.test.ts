@@ -3,6 +3,7 @@
  * commit whose agent wrote its files on a Docker host; never edit them.
  *
  * store, store.journal: store.json and its journal, with network shop, containers web and client, and one rule.
+ * In 9e541de7, a container denies an alias and a link of the container gitea instead.
  * etcd.json, backup: host "one" after `weir cluster init`, with network wide, container db and service data. The
  * secret keys under trust/ are left out.
  */
@@ -81,6 +82,17 @@ for (const { release, subnet, services } of STORES)
       services,
     );
   });
+
+test('the agent opens a store of 0.5.0 whose identities have the label weir:alias', async () => {
+  await using place = new Place();
+  const state = join(place.folder, 'state');
+  mkdirSync(state);
+  copyFileSync(fixture('9e541de7/store'), join(state, 'store.json'));
+  copyFileSync(fixture('9e541de7/store.journal'), join(state, 'store.json.journal'));
+  assert.equal((await place.start()).isReady, true);
+  const { labels } = await call<api.Identity>(place.api, '/v1/identities/258');
+  assert.deepEqual(labels, ['weir:alias=git.example', 'weir:alias=gitea', 'weir:network=shop']);
+});
 
 test('the agent joins the etcd keys of daf25aa, and stops when they get a newer format', async () => {
   await using etcd = await EtcdServer.start();

@@ -5,7 +5,7 @@ import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { setPolicy } from './api.ts';
 import type { ClusterLab } from './cluster-lab.ts';
-import { addressOf, reachable, reaches, remove, start } from './containers.ts';
+import { reachable, reaches, remove, start } from './containers.ts';
 import { isDropped, passesOrDrops } from './denials.ts';
 import type { LabHost } from './host.ts';
 import { createOnAll } from './network-tests.ts';
@@ -169,46 +169,56 @@ traces.test.long(
 );
 
 traces.test(
-  'a denied name holds at the containers that have it as an alias, and only on its port',
+  'a denied name of a container does not resolve, and the container keeps its identity',
   async (host) => {
     const network = 'shop';
     const alias = (name: string): string[] => ['--network-alias', name];
-    const near = await start(host, 'near', { network, flags: alias('near.corp.example') });
-    const far = await start(other, 'far', { network, flags: alias('far.corp.example') });
-    const linked = await start(host, 'linked', { network });
-    const fixed = await start(other, 'fixed', { network });
-    const labels = ['weir.egress-deny=*.corp.example:81'];
-    await start(host, 'client', {
+    const labels = ['weir.egress-deny=.whole.example, *.port.example:81'];
+    await start(host, 'client', { network, labels, flags: ['--link', 'near:link.port.example'] });
+    const near = await start(host, 'near', {
       network,
-      labels,
-      flags: ['--link', 'linked:link.corp.example', '--add-host', `fixed.corp.example:${fixed}`],
+      flags: ['near.whole.example', 'open.example'].flatMap(alias),
     });
-    const isClosed = (address: string): Promise<boolean> => isDropped(host, 'client', address, 81);
-    for (const address of [far, fixed, near, linked]) assert.ok(await isClosed(address), address);
-    for (const name of ['near.corp.example', 'far.corp.example', 'link.corp.example', 'fixed.corp.example']) {
-      await until(`${name} answers on port 80`, () => reaches(host, 'client', name));
-      const verdict = async (from: string, port: string): Promise<string> =>
-        (await trace(host, from, name, '--dport', port)).verdict;
-      assert.equal(await verdict('client', '81/tcp'), 'denied', name);
-      assert.equal(await verdict('client', '80/tcp'), 'allowed', name);
+    const far = await start(other, 'far', {
+      network,
+      flags: ['far.whole.example', 'far.port.example'].flatMap(alias),
+    });
+    for (const name of ['open.example', 'far', near, far])
+      await until(`${name} answers`, () => reaches(host, 'client', name, 81));
+    for (const name of ['near.whole.example', 'far.whole.example', 'far.port.example', 'link.port.example']) {
+      const { stderr, code } = await host.attemptIn('client', 'curl', '-sS', `http://${name}:81/`);
+      assert.equal(code, 6, `${name} must not resolve: ${stderr}`);
+      assert.match((await trace(host, 'client', name, '--dport', '81/tcp')).reason, /does not resolve/, name);
     }
+    assert.ok(await reaches(host, 'tool', 'near.whole.example', 81));
+    for (const each of [host, other]) assert.doesNotMatch(await each.weir('identity', 'list'), /weir:alias/);
+    const { stdout } = await host.attemptWeir('status');
+    assert.match(stdout, /of client: ".whole.example" is a name of the container near.*\(add near, far, or/);
+    assert.match(stdout, /of client: "\*.port.example:81" is a name.*\(add near:81, far:81\)/);
+    await Promise.all([remove(host, 'near', 'client'), remove(other, 'far')]);
+  },
+);
+
+traces.test(
+  'a new denial of an alias on another host is refused, and its replacement closes the port',
+  async (host) => {
+    const network = 'shop';
+    const vault = await start(other, 'vault', { network, flags: ['--network-alias', 'vault.example'] });
+    await until('the alias resolves', () => reaches(host, 'tool', 'vault.example'));
+    await assert.rejects(
+      start(host, 'client', { network, labels: ['weir.egress-deny=vault.example:81'] }),
+      /"vault.example:81" is a name of the container vault.*\(write vault:81 instead\)/,
+    );
+    await remove(host, 'client');
+    await start(host, 'client', { network, labels: ['weir.egress-deny=vault:81'] });
+    await until('the port is closed', () => isDropped(host, 'client', vault, 81));
+    await until('the alias answers on another port', () => reaches(host, 'client', 'vault.example'));
     assert.match(
-      (await trace(host, 'client', 'near', '--dport', '81')).reason,
+      (await trace(host, 'client', 'vault', '--dport', '81')).reason,
       /TCP is denied, as --dport 81\/tcp/,
     );
-    assert.doesNotMatch((await trace(host, 'client', 'near', '--dport', '80')).reason, /TCP is denied/);
-    await start(host, 'late', { network: 'bridge' });
-    await host.docker('network', 'connect', '--alias', 'late.corp.example', network, 'late');
-    const late = await addressOf(host, 'late', network);
-    assert.ok(await isClosed(late));
-    await until('its other port answers', () => reaches(host, 'client', late));
-    await host.docker('network', 'connect', 'bridge', 'client');
-    await host.docker('network', 'disconnect', network, 'client');
-    await host.docker('network', 'connect', '--link', 'tool:tool.corp.example', network, 'client');
-    const tool = await addressOf(host, 'tool', network);
-    assert.ok(await isClosed(tool));
-    await until('the link answers on its other port', () => reaches(host, 'client', tool));
-    await Promise.all([remove(host, 'near', 'linked', 'client', 'late'), remove(other, 'far', 'fixed')]);
+    assert.doesNotMatch((await trace(host, 'client', 'vault', '--dport', '80')).reason, /TCP is denied/);
+    await Promise.all([remove(host, 'client'), remove(other, 'vault')]);
   },
 );
 
@@ -234,52 +244,6 @@ traces.test(
   },
 );
 
-traces.test(
-  'a client does not start while the host of a denied alias cannot apply the denial',
-  async (host) => {
-    const address = await start(other, 'vault', {
-      network: 'shop',
-      flags: ['--network-alias', 'vault.example'],
-    });
-    const options = { network: 'shop', labels: ['weir.egress-deny=vault.example:81'] };
-    process.kill(other.agentPid, 'SIGSTOP');
-    try {
-      await assert.rejects(
-        start(host, 'client', options),
-        /host node2 has not applied weir.egress-deny to .* vault/,
-      );
-    } finally {
-      process.kill(other.agentPid, 'SIGCONT');
-    }
-    await remove(host, 'client');
-    await start(host, 'client', options);
-    assert.ok(await isDropped(host, 'client', address, 81));
-    await Promise.all([remove(host, 'client'), remove(other, 'vault')]);
-  },
-);
-
-traces.test.long(
-  'containers of two hosts start at once although their denials name each other',
-  async (host) => {
-    for (const round of [1, 2, 3]) {
-      const pair = [host, other].map(async (each, at) => {
-        const labels = [`weir.egress-deny=r${round}-${1 - at}.example:81`];
-        return start(each, `mutual${at}`, {
-          network: 'shop',
-          labels,
-          flags: ['--network-alias', `r${round}-${at}.example`],
-        });
-      });
-      const [first, second] = await Promise.all(pair);
-      assert.deepEqual(
-        [await isDropped(host, 'mutual0', second!, 81), await isDropped(other, 'mutual1', first!, 81)],
-        [true, true],
-      );
-      await Promise.all([remove(host, 'mutual0'), remove(other, 'mutual1')]);
-    }
-  },
-);
-
 traces.test('a port without a protocol is traced to a service that has it only for UDP', async (host) => {
   await start(host, 'syslog', { network: 'shop', labels: ['weir.service=log:514/udp'] });
   const { verdict, reason } = await trace(host, 'tool', 'service:log', '--dport', '514');
@@ -288,21 +252,21 @@ traces.test('a port without a protocol is traced to a service that has it only f
   await remove(host, 'syslog');
 });
 
-traces.test('an open connection ends when its server gets a denied name', async (host) => {
+traces.test('an open connection ends when its server is renamed to a denied container', async (host) => {
   const network = 'shop';
-  await start(host, 'client', { network, labels: ['weir.egress-deny=*.moved.example:82'] });
+  await start(host, 'client', { network, labels: ['weir.egress-deny=moved0:82, moved1:82'] });
   for (const [at, each] of [host, other].entries()) {
     const address = await start(each, `server${at}`, { network });
     using _ = new Mirror(await placeOf(each, `server${at}`), 82);
     await until('the server is reachable', () => reaches(host, 'client', address));
     using client = new Client(await placeOf(host, 'client'), address, 82);
     assert.match(await client.get('/'), /^200/);
-    await each.docker('rename', `server${at}`, `s${at}.moved.example`);
+    await each.docker('rename', `server${at}`, `moved${at}`);
     await until('new connections are denied', () => isDropped(host, 'client', address, 82));
     const isAnswered = async (): Promise<boolean> =>
       (await Promise.race([client.get('/'), sleep(200, '')])).startsWith('200');
     assert.equal(await passesOrDrops('TCP', address, isAnswered), 'dropped');
-    await remove(each, `s${at}.moved.example`);
+    await remove(each, `moved${at}`);
   }
   await remove(host, 'client');
 });

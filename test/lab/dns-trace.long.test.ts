@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { api } from '../../base/core/index.ts';
 import { allAdmitted, startBridged, turnBridges } from './bridge-lab.ts';
-import { addressOf, reaches, remove, runArguments, start } from './containers.ts';
+import { reaches, remove, runArguments, start } from './containers.ts';
 import { isDropped } from './denials.ts';
 import { CONTAINER, dnsLab, HOST, NETWORK, SERVERS } from './dns-lab.ts';
 import { until } from './run.ts';
@@ -36,18 +36,18 @@ const CASES: [target: string, allowed: string, denied: string | undefined, passe
   ['git.corp.example:81', 'web', undefined, true],
   ['git.corp.example:81', 'host', undefined, false],
   ['git.corp.example:81', 'web', 'web:81', false],
-  ['git.corp.example:81', 'web', 'git.corp.example:81', false],
-  ['git.corp.example:80', 'web', 'git.corp.example:81', true],
+  ['git.corp.example:81', 'web', '*.corp.example:81, web:81', false],
+  ['git.corp.example:80', 'web', '*.corp.example:81, web:81', false],
   ['git.corp.example:80', 'web', 'git.corp.example:80', false],
-  ['git.corp.example:80', 'web', 'git.corp.example', false],
-  ['git.corp.example:81', 'web', 'git.corp.example', false],
-  ['git.corp.example:81', 'web', '.corp.example', false],
+  ['git.corp.example:80', 'web', 'git.corp.example, web:82', false],
+  ['git.corp.example:81', 'web', 'git.corp.example, web:82', false],
+  ['git.corp.example:81', 'web', '.corp.example, web:82', false],
   ['git.corp.example:81', 'web', '*:81', true],
   ['git.corp.example:81', 'web', 'other.corp.example', true],
-  ['www.corp.example:80', 'web', 'git.corp.example', true],
-  ['mail.corp.example:81', 'web', 'mail.corp.example:81', false],
-  ['web.shop:81', 'web', 'web.shop:81', false],
-  ['web.shop:80', 'web', 'web.shop:81', true],
+  ['www.corp.example:80', 'web', 'git.corp.example, web:82', true],
+  ['mail.corp.example:81', 'web', 'mail.corp.example, web:82', false],
+  ['web.shop:81', 'web', 'web.shop, web:82', false],
+  ['web.shop:80', 'web', 'web:81', true],
 ];
 const NAMES =
   '--network-alias git.corp.example --network-alias www.corp.example --hostname mail.corp.example';
@@ -93,43 +93,26 @@ test('a denied request does not pass a published port with another inner number'
   await turnBridges(host, false);
 });
 
-test("aliases, links and fixed addresses are denied on Docker's bridges", async (host) => {
+test("denied aliases and links do not resolve on Docker's bridges, and fixed addresses are denied", async (host) => {
   await host.docker('network', 'create', 'plain');
   await turnBridges(host, true);
-  const aliased = await startBridged(host, 'aliased', {
-    network: 'plain',
-    flags: ['--network-alias', 'a.lan'],
-  });
-  const linked = await startBridged(host, 'linked', { network: 'plain' });
-  const fixed = await startBridged(host, 'fixed', { network: 'bridge' });
-  const legacy = await startBridged(host, 'legacy', { network: 'bridge' });
-  const hosts = [`d.lan:${SERVERS.bind}`, `e.lan:${fixed}`].flatMap((each) => ['--add-host', each]);
-  const flags = ['--link', 'legacy:b.lan', ...hosts];
-  await startBridged(host, 'client', { network: 'bridge', labels: ['weir.egress-deny=.lan:81'], flags });
-  await host.docker('network', 'connect', '--link', 'linked:c.lan', 'plain', 'client');
+  const flags = ['--link', 'linked:c.lan', '--add-host', `d.lan:${SERVERS.bind}`];
+  await startBridged(host, 'client', { network: 'plain', labels: ['weir.egress-deny=.lan:81'], flags });
+  await startBridged(host, 'aliased', { network: 'plain', flags: ['--network-alias', 'a.lan'] });
+  await startBridged(host, 'linked', { network: 'plain' });
   await allAdmitted(host);
   const trace = async (name: string, port: string): Promise<string> =>
     (await host.weirJson<api.TraceResult>('policy', 'trace', '-s', 'client', '-d', name, '--dport', port))
       .verdict;
-  const names = { 'c.lan': linked, 'a.lan': aliased, 'b.lan': legacy, 'd.lan': SERVERS.bind, 'e.lan': fixed };
-  for (const [name, address] of Object.entries(names)) {
-    assert.ok(await isDropped(host, 'client', address, 81), name);
-    await until(`${name} answers on port 80`, () => reaches(host, 'client', name));
-    assert.deepEqual([await trace(name, '81/tcp'), await trace(name, '80/tcp')], ['denied', 'allowed'], name);
+  await until('the own name of a container answers', () => reaches(host, 'client', 'aliased', 81));
+  for (const name of ['a.lan', 'c.lan']) {
+    assert.equal((await host.attemptIn('client', 'curl', '-s', `http://${name}:81/`)).code, 6, name);
+    assert.equal(await trace(name, '81/tcp'), 'denied', name);
   }
-  // The link follows its target, which another container replaces under the former name.
-  await host.docker('rename', 'legacy', 'renamed');
-  await host.docker('stop', '--time', '0', 'renamed');
-  await startBridged(host, 'legacy', { network: 'bridge' });
-  await host.docker('start', 'renamed');
-  const renamed = await addressOf(host, 'renamed', 'bridge');
-  for (const isRestarted of [false, true]) {
-    if (isRestarted) await host.docker('restart', '--time', '0', 'client');
-    await allAdmitted(host);
-    await until('the target answers', () => reaches(host, 'client', renamed));
-    assert.ok(await isDropped(host, 'client', renamed, 81));
-  }
-  assert.equal(await trace('b.lan', '81/tcp'), 'denied');
+  assert.match((await host.attemptWeir('status')).stdout, /of client: .*\(add aliased:81, linked:81\)/);
+  assert.ok(await isDropped(host, 'client', SERVERS.bind, 81));
+  await until('another port answers', () => reaches(host, 'client', 'd.lan'));
+  assert.deepEqual([await trace('d.lan', '81/tcp'), await trace('d.lan', '80/tcp')], ['denied', 'allowed']);
   await start(host, 'site', { network: NETWORK, flags: ['--publish', '2222:80'] });
   const toHost = { labels: ['weir.egress-deny=.lan:2222'], flags: ['--add-host', 'f.lan:host-gateway'] };
   await startBridged(host, 'local', { network: 'bridge', ...toHost });

@@ -35,7 +35,7 @@ after(async () => {
 });
 
 world.test(
-  "a service with a backend outside has the denied requests of its own port and of the backend's",
+  "a service with a backend outside has all denied requests if its port and the backend's have different ones",
   async (host) => {
     const service = ['abroad', '--network', 'inland', '--port', '8080', '--backend', `${WORLD}:80`];
     await host.weir('service', 'create', ...service);
@@ -43,9 +43,9 @@ world.test(
     await start(host, 'picky', { network: 'inland', labels });
     const curl = ['curl', '-s', ...CURL_RETRY, '-o', '/dev/null', '-w', '%{http_code}', 'abroad:8080'];
     const statuses = [];
-    for (const name of ['other', 'inner', 'outer'])
+    for (const name of ['free', 'inner', 'outer', 'other'])
       statuses.push(await host.runIn('picky', ...curl, '-H', `Host: ${name}.example`));
-    assert.deepEqual(statuses, ['200', '403', '403']);
+    assert.deepEqual(statuses, ['200', '403', '403', '403']);
     await remove(host, 'picky');
     await host.weir('service', 'delete', 'abroad');
   },

@@ -30,7 +30,6 @@ import type { ServiceView } from '../../../network/service/index.ts';
 import { Announcements } from './announcements.ts';
 import type { ClusterContainersOptions } from './options.ts';
 import { RemoteContainers } from './remote-containers.ts';
-import { RemoteDenials } from './remote-denials.ts';
 import type { SharedContainer } from './shared-container.ts';
 
 /** The longest time for which the start of a container waits for the steps in `beforeStart`. */
@@ -54,7 +53,6 @@ export class ClusterContainers {
   readonly #records: SharedRecords<SharedContainer>;
   readonly #remote: RemoteContainers;
   readonly announcements: Announcements;
-  readonly denials: RemoteDenials;
   readonly own: OwnContainers;
   /**
    * Steps that run before a container on a cluster-wide network starts. The start waits for at most 200 ms. Background
@@ -88,7 +86,6 @@ export class ClusterContainers {
         this.#confirm();
       },
     });
-    this.denials = new RemoteDenials(options, this);
     this.own = new OwnContainers(options);
     this.#remote = new RemoteContainers({ ...options, isAbsent: (name, boot) => health.isLost(name, boot) });
     health.onChange.add(() => {

@@ -30,8 +30,6 @@ export interface ClusterContainersOptions {
   health: HostHealth;
   /** Called with the labels of each container of another host: they may contain rules. */
   onLabels: (labels: readonly string[]) => void;
-  /** Returns the labels `weir:alias=NAME` that the rules in these identity labels select. */
-  aliasLabelsOf: (labels: readonly string[]) => string[];
   /** Returns whether this host uses an address for something other than the cluster-wide network with this name. */
   isLocal: (address: string, network: string) => boolean;
   cluster: Pick<Cluster, 'blocks' | 'claims' | 'confirmations' | 'nodes' | 'slices'>;

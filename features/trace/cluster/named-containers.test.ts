@@ -18,7 +18,7 @@ const sources = sketchOf<TraceSources>({
   networks: { list: () => [] },
   endpoints: {
     list: () => [],
-    aliases: {
+    names: {
       privateNamesOf: () => undefined,
       addressesOf: (name) => (name === 'git.example' ? [{ network: 'front', address: '10.210.0.2' }] : []),
     },

@@ -16,9 +16,7 @@ export async function withNamedContainers(sources: TraceSources, request: Parsed
   const name = dnsNameOf(request.destination);
   if (name === undefined) return request;
   const clients = (await new EndFinder(sources).find(request.source)).map(({ endpoints }) => endpoints[0]);
-  const own = clients.flatMap(
-    ({ containerId }) => sources.endpoints.aliases.privateNamesOf(containerId) ?? [],
-  );
+  const own = clients.flatMap(({ containerId }) => sources.endpoints.names.privateNamesOf(containerId) ?? []);
   const address = own.flatMap(({ hosts }) => hosts).find((each) => each.name.toLowerCase() === name)?.address;
   if (address !== undefined) {
     const destination = address === 'host-gateway' ? { labels: ['reserved:host'] } : { address };
@@ -26,11 +24,15 @@ export async function withNamedContainers(sources: TraceSources, request: Parsed
   }
   const link = own.flatMap(({ links }) => links).find(({ alias }) => alias.toLowerCase() === name);
   const labels = [...(request.source.labels ?? []), ...clients.flatMap(({ identity }) => identity.labels)];
-  const backends = addressesNamed(sources, link?.target.toLowerCase() ?? name)
-    .filter(({ network }) => labels.includes(networkLabel(network)))
-    .map((each) => ({ address: each.address }));
+  const named = addressesNamed(sources, link?.target.toLowerCase() ?? name).filter(({ network }) =>
+    labels.includes(networkLabel(network)),
+  );
+  const backends = named.map((each) => ({ address: each.address }));
   const [destination] = backends;
-  return destination === undefined ? request : { ...request, destination, backends, destinationName: name };
+  if (destination === undefined) return request;
+  // Docker writes the links of its default bridge to /etc/hosts.
+  const isLocalName = named.some(({ network }) => network !== 'bridge');
+  return { ...request, destination, backends, destinationName: name, ...(isLocalName && { isLocalName }) };
 }
 
 /** Returns the addresses of the containers of all hosts that have a name. */
@@ -44,5 +46,5 @@ function addressesNamed(
       ? { network, address: key.slice(key.indexOf('/') + 1) }
       : [];
   });
-  return [...endpoints.aliases.addressesOf(name), ...others];
+  return [...endpoints.names.addressesOf(name), ...others];
 }

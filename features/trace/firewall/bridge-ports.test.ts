@@ -65,7 +65,7 @@ function host({ labels = {}, rules = '[]', on = ['0.0.0.0', '::'] }: Setup): Mes
     networks: { list: none, bridges: () => [{ name: 'inner', internal: true }], isSpanned: () => false },
     endpoints: {
       list: () => views,
-      aliases: {
+      names: {
         privateNamesOf: () => ({ links: [], hosts: [{ name: 'Git.example', address: 'host-gateway' }] }),
       },
     },

@@ -1,17 +1,16 @@
 /** Finds out whether `weir.egress-deny` keeps the source of a trace from resolving the destination's name. */
-import type { api } from '../../../base/core/index.ts';
 import { FIRST_ENDPOINT_IDENTITY } from '../../../base/identity/index.ts';
 import { endpointViews } from '../../../network/index.ts';
 import { addressDenials, nameDenials } from '../../../policy/index.ts';
 import { isNameless } from '../../names/index.ts';
 import type { Step } from '../firewall/steps.ts';
-import type { TraceSources } from '../sources.ts';
+import type { ParsedTrace, TraceSources } from '../sources.ts';
 import { isAudited, labelsOfParty, resolvedParties } from './party.ts';
 
 /** Returns a denying step if the source does not get the known addresses of the name. */
-export function refusedLookup(sources: TraceSources, request: api.TraceRequest): Step | undefined {
+export function refusedLookup(sources: TraceSources, request: ParsedTrace): Step | undefined {
   const resolved = resolvedParties(sources, request.destination);
-  const name = resolved[0]?.name;
+  const name = request.isLocalName ? request.destinationName : resolved[0]?.name;
   if (name === undefined) return undefined;
   const endpoints = endpointViews(sources);
   if (isAudited(sources, request.source, endpoints)) return undefined;
@@ -25,7 +24,8 @@ export function refusedLookup(sources: TraceSources, request: api.TraceRequest):
     return { verdict: 'denied', reason: `${name} does not resolve: it matches ${entryOf(whole)}` };
   const rule = addressDenials(compiled, subject, context)(name);
   const open = resolved.find(({ address }) => isNameless(sources.datapath, address));
-  if (rule === 0 || open === undefined) return undefined;
-  const reason = `${name} does not resolve, because ${entryOf(rule)} cannot apply to its address ${open.address}: in place of the name, write host:PORT or CONTAINER:PORT`;
+  if (rule === 0 || (open === undefined && request.isLocalName !== true)) return undefined;
+  const server = open === undefined ? 'a container' : `its address ${open.address}`;
+  const reason = `${name} does not resolve, because ${entryOf(rule)} cannot apply to ${server}: in place of the name, write host:PORT or CONTAINER:PORT`;
   return { verdict: 'denied', reason };
 }

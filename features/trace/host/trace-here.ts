@@ -62,7 +62,7 @@ export interface HostQuery extends ParsedTrace {
  */
 export function traceHere(sources: TraceSources, request: HostQuery): Trace {
   const result = runTrace(sources, { destinationName: dnsNameOf(request.destination), ...request });
-  const refusal = refusedLookup(sources, request);
+  const refusal = request.side === 'ingress' ? undefined : refusedLookup(sources, request);
   if (refusal !== undefined) return withStep(result, refusal);
   if (result.verdict === 'denied') return traceAllowedAddress(sources, request) ?? result;
   const results = resolvedParties(sources, request.destination).map(({ name, party }) =>

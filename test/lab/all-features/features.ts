@@ -12,7 +12,7 @@ import { ALLOWED_SECONDS, getsForbidden, kcatIn, passes, sharesPorts } from './a
 import { BLOCKING } from './blocking.ts';
 import { BRIDGES } from './bridges.ts';
 import { addFloatingCounters, blockList, floatingPort, hostFirewall, userChain } from './counters.ts';
-import { fails, failsByName, isCounted, kafkaFails } from './denies.ts';
+import { fails, failsByName, isUnresolved, isCounted, kafkaFails } from './denies.ts';
 import { INTERCEPTION } from './interception.ts';
 import { MESH } from './mesh.ts';
 import { PROTECTION } from './protection.ts';
@@ -176,22 +176,22 @@ export const FEATURES: readonly Feature[] = [
   {
     name: 'denied names of containers',
     containers: {
-      gitea: { host: 1, flags: ['--network-alias', 'git.corp.test'] },
+      gitea: { host: 1, flags: ['--network-alias', 'git.corp.test', '--network-alias', 'git.open.test'] },
       forge: { host: 0, flags: ['--publish', '8222:80', '--publish', '8223:80'] },
       builder: {
         host: 0,
-        labels: ['weir.egress-deny=*.corp.test:81, *.corp.test:8222'],
-        flags: ['--link', 'near:link.corp.test', '--add-host', `own.corp.test:${HOSTS[0]}`],
+        labels: ['weir.egress-deny=git.corp.test, gitea:81, own.corp.test:8222'],
+        flags: ['--add-host', `own.corp.test:${HOSTS[0]}`],
       },
     },
     allows: {
-      'another port of the alias': passes('builder', 'http://git.corp.test/'),
+      'another alias': passes('builder', 'http://git.open.test/'),
       'the port from another client': passes('near', 'http://git.corp.test:81/'),
       'another published port of a fixed name': passes('builder', 'http://own.corp.test:8223/'),
     },
     denies: {
-      'an alias on the other host': fails('builder', 'http://{gitea}:81/'),
-      'a link': fails('builder', 'http://{near}:81/'),
+      'an alias on the other host': isUnresolved('builder', 'git.corp.test'),
+      'a port of the container': fails('builder', 'http://{gitea}:81/'),
       'a published port of a fixed name': fails('builder', `http://${HOSTS[0]}:8222/`),
     },
   },
