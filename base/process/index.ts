@@ -23,6 +23,7 @@ export {
   helperFolder,
   stopProxyProcess,
   type ProxyFiles,
+  type ProxyProcessOptions,
   workFolder,
 } from './process.ts';
 export { USERS } from './spawn-proxy.ts';

@@ -26,6 +26,8 @@ import { proxyUserId, outputIn, type SpawnOptions, spawnProxy, startError } from
 
 /** The interval between checks of the process. When the serving process ends, the check runs at once. */
 const CHECK_MS = 1_000;
+/** The interval between requests that show whether the process hangs. */
+const WATCH_MS = 2_000;
 const POLL_MS = 10;
 const START_MS = 30_000;
 /** The time to wait for a killed process. One that waits for a disk does not end at once. */
@@ -69,6 +71,8 @@ export interface ProxyProcessOptions extends SpawnOptions {
   probe(pid: number, signal: AbortSignal): Promise<unknown>;
   /** Whether the process with this ID serves. Called repeatedly after a start; a rejection counts as false. */
   isReady(pid: number): Promise<boolean>;
+  /** Called when a process is ready in place of one that has ended or hung, with the time in which none answered. */
+  onGap?: ((gap: { process: string; ms: number }) => void) | undefined;
   supervisor: Supervisor;
 }
 
@@ -109,6 +113,9 @@ export class ProxyProcess {
   #endWatch: Disposable | undefined;
   #starting: Promise<void> | undefined;
   #task: Task | undefined;
+  #watching: Task | undefined;
+  /** When a process has ended, or has got the request that it did not answer. Undefined once another one is ready. */
+  #gapSince: number | undefined;
   #failure: string | undefined;
   /** The time and cause of the last unexpected end of a process. */
   #lastEnd: { at: number; cause: string } | undefined;
@@ -180,6 +187,13 @@ export class ProxyProcess {
       maxRetryMs: 5_000,
       run: () => this.#ensureRunning(),
     });
+    this.#watching ??= supervisor.start({
+      name: `watch ${name}`,
+      afterMs: WATCH_MS,
+      everyMs: WATCH_MS,
+      // The other task repeats and reports a start that fails.
+      run: async () => void ((await this.hangs()) && (await this.replaceHung().catch(() => undefined))),
+    });
     return this.#ensureRunning();
   }
 
@@ -209,10 +223,10 @@ export class ProxyProcess {
   /** Leaves the process running, and no longer restarts it. */
   async close(): Promise<void> {
     this.#closing.abort();
-    await this.#task?.stop();
+    await Promise.all([this.#task?.stop(), this.#watching?.stop()]);
     await this.#starting?.catch(() => undefined); // The caller of `start` gets the error.
     this.#endWatch?.[Symbol.dispose]();
-    this.#task = this.#current = undefined;
+    this.#task = this.#watching = this.#current = this.#gapSince = undefined;
     this.#closing = new AbortController();
   }
 
@@ -261,6 +275,14 @@ export class ProxyProcess {
     this.#endWatch = watchProcessEnd(record.pid, () => this.#task?.wake());
     this.#failure = undefined;
     this.onReady.emit();
+    this.#endGap();
+  }
+
+  #endGap(): void {
+    const since = this.#gapSince;
+    this.#gapSince = undefined;
+    if (since !== undefined)
+      this.#options.onGap?.({ process: this.name.replace(/^the /, ''), ms: monotonicClock.now() - since });
   }
 
   /**
@@ -323,8 +345,11 @@ export class ProxyProcess {
       retire(folder, record, at < MAX_REPLACED ? finishMs : STOP_MS);
   }
 
-  #hangs({ pid }: ProcessRecord): Promise<boolean> {
-    return hangs(pid, (aborted) => this.#options.probe(pid, aborted), this.#closing.signal);
+  async #hangs({ pid }: ProcessRecord): Promise<boolean> {
+    const askedAt = monotonicClock.now();
+    const isHung = await hangs(pid, (aborted) => this.#options.probe(pid, aborted), this.#closing.signal);
+    if (isHung) this.#gapSince ??= askedAt;
+    return isHung;
   }
 
   async #killHung(record: ProcessRecord): Promise<void> {
@@ -341,6 +366,7 @@ export class ProxyProcess {
     if (record === undefined || isRunning(record)) return;
     if (this.#probe?.record === record && this.#probe.isHung === true) return;
     this.#lastEnd = { at: monotonicClock.now(), cause: 'ended unexpectedly' };
+    this.#gapSince ??= this.#lastEnd.at;
     this.#options.log.warn(`${this.name} has ended, restarting it`, {
       output: outputIn(this.#options.folder),
     });

@@ -1,8 +1,8 @@
 /**
- * Defines two periodic health checks for weir's proxy processes. One finds a process that hangs, and replaces it. The
- * other warns if a system update has replaced the program or libraries of a process, which then still runs the old
- * code. The agent calls such a check a `Comparison`, and shows its findings (`differences`) in `weir status`
- * (base/core/drift.ts).
+ * Defines two health checks for weir's proxy processes. One keeps `weir status` from being Ok while a process hangs,
+ * until it is replaced (base/process/process.ts). The other warns if a system update has replaced the program or
+ * libraries of a process, which then still runs the old code. The agent calls such a check a `Comparison`, and shows its
+ * findings (`differences`) in `weir status` (base/core/drift.ts).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Comparison, replacedFilesWarning } from '../../base/core/index.ts';

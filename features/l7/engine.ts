@@ -13,7 +13,7 @@
  */
 import type { Listeners, Log, Supervisor } from '../../base/core/index.ts';
 import type { Direction, HttpRule, Request, RequestFilter, RequestKind } from '../../policy/index.ts';
-import type { ProxyProcess } from '../../base/process/index.ts';
+import type { ProxyProcess, ProxyProcessOptions } from '../../base/process/index.ts';
 
 /** The listener of a slot is on this port plus the slot's number, on 127.0.0.1 and ::1. Same as in bpf/lib/l7/. */
 export const FIRST_PORT = 10_000;
@@ -190,6 +190,7 @@ export interface EngineOptions {
   expected?: () => ReadonlyMap<string, string>;
   /** Returns a text for the identity of the container that has an address now; undefined unless it is on this host. */
   identityAt?: (address: string) => string | undefined;
+  onGap?: ProxyProcessOptions['onGap'];
   supervisor: Supervisor;
   log: Log;
 }

@@ -13,7 +13,7 @@ import { l7Feature, loopbackProxySubsystem, requestsSubsystem } from './feature.
 import { LoopbackProxy } from './loopback.ts';
 import { isRunning } from '../../base/process/index.ts';
 import { idleProcess, ManualSupervisor, temporaryFolder } from '../../base/process/process.test-support.ts';
-import { ownerOf, RequestsRig } from './requests.test-support.ts';
+import { HTTP, ownerOf, RequestsRig } from './requests.test-support.ts';
 import { recordOf } from './interception/slot-completer.test-support.ts';
 
 const GET = { kind: 'http' as const, method: 'GET', host: 'API.example:443', path: '/', headers: [] };
@@ -38,6 +38,7 @@ async function openRequests(context: TestContext, settings: object = {}) {
   const [events, suggested] = [[] as RequestEvent[], [] as RequestEvent[]];
   const [onApplied, onSettle] = [new Listeners<[], Promise<void>>(), new Listeners<[], Promise<void>>()];
   const applied = new Listeners();
+  const gaps: unknown[] = [];
   Object.assign(rig.datapath.enforcement, {
     rules: state.rules,
     compiled: compile([]),
@@ -61,6 +62,7 @@ async function openRequests(context: TestContext, settings: object = {}) {
       policyLabels: 'on',
       ...settings,
     },
+    notifier: { reportGap: (gap: unknown) => gaps.push(gap) },
     proxyCheck: { engine: { name: 'haproxy', open: rig.http.open }, warningFor: () => state.warning },
     ...{
       policy: { onApplied, revision: 5 },
@@ -83,7 +85,7 @@ async function openRequests(context: TestContext, settings: object = {}) {
     Object.assign(rig.datapath.enforcement, { compiled: compile(rules) });
     applied.emit();
   };
-  return { rig, state, enforce, events, suggested, onSettle, subsystem, start };
+  return { gaps, rig, state, enforce, events, suggested, onSettle, subsystem, start };
 }
 
 test("the proxy gets the certificates of a container's listed names before they resolve, and follows its rules", async (context) => {
@@ -260,4 +262,14 @@ test("a flush is complete only if the proxy's log was read in time", async (cont
   const hanging = flush(() => new Promise(() => {}));
   timeout.abort();
   assert.deepEqual(await hanging, { isComplete: false });
+});
+
+test('a gap of a proxy becomes a notification with its effect', async (context) => {
+  const { rig, subsystem, gaps } = await openRequests(context);
+  await subsystem.restore?.();
+  await rig.datapath.enforce({ 1: HTTP });
+  rig.http.options?.onGap?.({ process: 'HTTP proxy', ms: 4_000 });
+  assert.deepEqual(gaps, [
+    { process: 'HTTP proxy', ms: 4_000, effect: 'the connections that it checks have failed' },
+  ]);
 });

@@ -24,6 +24,7 @@ import { metricsSubsystem, monitorSubsystem } from '../../observe/feature.ts';
 import { ProxyMetrics } from '../../observe/index.ts';
 import type { Rule } from '../../policy/index.ts';
 import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
+import { notifySubsystem } from '../notify/feature.ts';
 import { authoritySubsystem, secretsSubsystem } from '../secrets/feature.ts';
 import { trustFolderPath } from '../secrets/index.ts';
 import { LoopbackProxy } from './loopback.ts';
@@ -62,6 +63,7 @@ const NEEDS = [
   policySubsystem,
   enforcementSubsystem, // The proxies get the rules that are in force.
   monitorSubsystem,
+  notifySubsystem,
 ] as const;
 type Inputs = InputsOf<typeof NEEDS>;
 
@@ -116,6 +118,8 @@ export const requestsSubsystem = defineSubsystem({
       threads: proxyThreadCount(config),
       expectsInterception: () => expectsInterception(inputs),
       ...(proxyCheck.engine.name === 'haproxy' && { listedNames: followListedNames(datapath) }),
+      onGap: (gap) =>
+        inputs.notifier.reportGap({ ...gap, effect: 'the connections that it checks have failed' }),
       ignoresItems: config.policyLabels !== 'on',
     });
     requests.onRequest.add(requestPublisher(inputs, config.requestValues === 'show'));

@@ -112,6 +112,8 @@ export interface RequestsOptions extends InterceptionSources {
   expectsInterception?: () => boolean;
   /** Returns the names whose certificates the proxy gets before they resolve, the most urgent first. */
   listedNames?: () => string[];
+  /** Called after a proxy was replaced because it had ended or hung. */
+  onGap?: EngineOptions['onGap'];
   supervisor: Supervisor;
   log: Log;
 }
@@ -413,6 +415,7 @@ export class Requests {
         secretHeaders,
         expected: () => this.#expectedNames.certificates,
         identityAt: (address) => labelsAt(this.#options.datapath, address),
+        onGap: this.#options.onGap,
         supervisor,
         log,
       };

@@ -269,6 +269,29 @@ test('a process that hangs is replaced by a comparison or by the next agent, and
   await Promise.all([compared(), takenOver()]);
 });
 
+test('a process that hangs or ends is replaced without a comparison, and each gap is reported once', async (context) => {
+  const advance = stoppedClock(context);
+  const { supervisor, hung, start } = setUp(context);
+  const gaps: unknown[] = [];
+  let startMs = 0;
+  const proxy = await start({ name: 'the proxy', onGap: (gap) => gaps.push(gap) });
+  proxy.onReady.add(() => advance(startMs));
+  await supervisor.tick();
+  assert.deepEqual(gaps, []);
+  for (const fail of [(pid: number) => hung.add(pid), (pid: number) => process.kill(pid, 'SIGKILL')]) {
+    const { pid } = proxy;
+    startMs += 500;
+    fail(pid);
+    await until('another process runs', async () => (await supervisor.tick(), proxy.pid !== pid));
+    assert.deepEqual([runs(pid), runs(proxy.pid)], [false, true]);
+  }
+  await supervisor.tick();
+  assert.deepEqual(
+    gaps,
+    [500, 1_000].map((ms) => ({ process: 'proxy', ms })),
+  );
+});
+
 test('a proxy is ready only between its start and its end, and not while it is checked or has failed', async (context) => {
   const { supervisor, open } = setUp(context);
   const proxy = open();

@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { text } from 'node:stream/consumers';
 import { after } from 'node:test';
 import { connect, type TLSSocket } from 'node:tls';
+import { openServer } from '../../base/kernel/index.ts';
 // past the index: only the proxies' configurations use the limits
 import { connectionLimits, fileLimit } from '../../features/l7/limits.ts';
 import { statusOf } from './api.ts';
@@ -15,9 +18,9 @@ import { HttpsServer, type KeyPair, makeCertificate, serveNames } from './https-
 import { eventually, lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
 import { decide, entryId, HOST, PUBLIC, ROUTER, startService } from './protect-lab.ts';
-import { pidsOfProxy } from './proxies.ts';
+import { isRunning, pidsOfProxy } from './proxies.ts';
 import { sleep, until } from './run.ts';
-import { dial, placeOf } from './sockets.ts';
+import { dial, inside, placeOf } from './sockets.ts';
 
 /** The services, which have the names of their networks. */
 const SERVICES = { plain: [], own: DRIVERS };
@@ -178,4 +181,32 @@ test('a denial while learning resets the connections to its name, and the next -
   await learn(host);
   assert.deepEqual(await ended(), []);
   await enforce(host);
+});
+
+test('a proxy that is frozen or killed is replaced, and a webhook is told for how long', async (host, context) => {
+  const received: string[] = [];
+  await using webhook = createServer(async (request, response) => {
+    received.push(await text(request));
+    response.end();
+  }).listen({ fd: inside(host.machine, () => openServer('127.0.0.1', 9000, 'TCP')) });
+  await once(webhook, 'listening');
+  await host.run(['sh', '-ec', 'umask 077; echo ntfy http://127.0.0.1:9000/ >/run/webhooks']);
+  await host.killAgent();
+  await host.agent(['--notify-file', '/run/webhooks']);
+  for (const signal of ['SIGSTOP', 'SIGKILL']) {
+    const [[pid = 0], began] = [pidsOfProxy(host, 'haproxy'), performance.now()];
+    assert.ok(pid > 0);
+    process.kill(pid, signal);
+    await until('the proxy has ended', async () => !isRunning(pid));
+    await eventually(() =>
+      host.runIn('shop-own-1', 'curl', '-sSkf', '--connect-timeout', '0.5', 'https://api.example'),
+    );
+    context.diagnostic(`${signal}: HTTPS works again after ${Math.round(performance.now() - began)} ms`);
+    await assert.rejects(handshake(host, 'own', 'other.example'));
+    await until('the webhook is told', async () =>
+      /the HTTP proxy did not answer for \d+ s/.test(received.join()),
+    );
+    received.length = 0;
+  }
+  webhook.closeAllConnections();
 });

@@ -49,7 +49,7 @@ async function probe(process: ProxyProcess, pid: number, signal: AbortSignal): P
 }
 
 /** Returns the checker's process, not yet started. The options are those of HAProxy's engine. */
-export function checkerProcess({ folder, namespace, supervisor, log }: EngineOptions): ProxyProcess {
+export function checkerProcess({ folder, namespace, onGap, supervisor, log }: EngineOptions): ProxyProcess {
   const script = fileURLToPath(new URL('./checker.js', import.meta.url));
   const shared = folderWithPackages(script);
   const sockets = join(workFolder(folder), CHECKER_FOLDER);
@@ -58,6 +58,7 @@ export function checkerProcess({ folder, namespace, supervisor, log }: EngineOpt
     folder: helperFolder(folder),
     user: 'checker',
     namespace,
+    onGap,
     supervisor,
     log,
     shared,

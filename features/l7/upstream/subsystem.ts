@@ -18,6 +18,7 @@ import {
 import { monitorSubsystem } from '../../../observe/feature.ts';
 import { dnsSubsystem, learnedNamesSubsystem, proxiedNamesSubsystem } from '../../names/feature.ts';
 import { ProxiedNames } from '../../names/index.ts';
+import { notifySubsystem } from '../../notify/feature.ts';
 import { requestPublisher } from '../request-events.ts';
 import { CONNECTOR_FOLDER, parseCredentials, proxySettings } from '../settings.ts';
 import type { ProxyAccess } from './control.ts';
@@ -32,6 +33,7 @@ const NEEDS = [
   policySubsystem,
   enforcementSubsystem,
   monitorSubsystem,
+  notifySubsystem,
 ] as const;
 type Inputs = InputsOf<typeof NEEDS>;
 
@@ -53,6 +55,8 @@ export const upstreamProxySubsystem = defineSubsystem({
       range,
       supervisor,
       log: log.child('upstream-proxy'),
+      onGap: (gap) =>
+        inputs.notifier.reportGap({ ...gap, effect: 'connections through that proxy have failed' }),
       access: (): ProxyAccess => (file === undefined ? url : { ...url, credentials: readCredentials(file) }),
     });
     proxy.onFailure.add(requestPublisher(inputs));

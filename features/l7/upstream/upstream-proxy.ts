@@ -54,6 +54,7 @@ import {
   NODE,
   NODE_FLAGS,
   ProxyProcess,
+  type ProxyProcessOptions,
   SHARED,
   stopProxyProcess,
 } from '../../../base/process/index.ts';
@@ -307,7 +308,7 @@ export class SyntheticAddresses {
 
 // Runs the connector, and fetches its failures.
 
-export interface ConnectorOptions {
+export interface ConnectorOptions extends Pick<ProxyProcessOptions, 'onGap'> {
   folder: string;
   supervisor: Supervisor;
   log: Log;
