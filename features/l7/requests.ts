@@ -50,12 +50,13 @@ import type { InterceptionSources } from './interception/sources.ts';
 import {
   deleteLeakedSlots,
   deleteOtherSlots,
+  labelsAt,
   lacksSlot,
   listSlotKeys,
   readSlots,
+  type SlotDatapath,
   writeSlots,
 } from './slot-map.ts';
-import type { SlotDatapath } from './slot-map.ts';
 import { type Assigned, type Demand, type Plan, slotKeyText, Slots } from './slots.ts';
 
 const ENGINE_NAMES = ['http', 'kafka'] as const;
@@ -403,7 +404,6 @@ export class Requests {
     const { recordsValues, threads, authority, secrets, supervisor, log } = this.#options;
     const secretHeaders = (): string[] =>
       secrets.list().flatMap((secret) => secretBindings(secret).map(({ header }) => header.name));
-    const roots = (): string => authority.roots();
     const folder = join(this.#options.folder, name);
     return new Proxy(folder, (namespace) => {
       const options: EngineOptions = {
@@ -411,7 +411,7 @@ export class Requests {
         folder,
         recordsValues,
         threads,
-        roots,
+        roots: () => authority.roots(),
         secretHeaders,
         expected: () => this.#expectedNames.certificates,
         identityAt: (address) => labelsAt(this.#options.datapath, address),
@@ -544,9 +544,8 @@ export class Requests {
 
   /** Returns whether a proxy may still carry connections whose rules were removed. They would end with it. */
   #isDraining(name: EngineName): boolean {
-    const { hasConnections = hasEstablished } = this.#options;
     const pid = this.#assignedTo(name).length > 0 ? this.#proxies[name].pid : undefined;
-    return pid !== undefined && hasConnections(pid);
+    return pid !== undefined && (this.#options.hasConnections ?? hasEstablished)(pid);
   }
 
   /** Stops the proxies that no rule needs, and removes the namespace after the last one. */
@@ -572,15 +571,6 @@ export class Requests {
 async function allOf<T>(tasks: Promise<T>[]): Promise<T[]> {
   await Promise.allSettled(tasks);
   return Promise.all(tasks);
-}
-
-/**
- * Returns the labels that make up the security identity of the container with this address. Unlike the identity's
- * number, they are never reused for another identity.
- */
-function labelsAt({ endpoints }: SlotDatapath, address: string): string | undefined {
-  const owner = endpoints.list().find(({ addresses }) => addresses.includes(address))?.owner;
-  return owner && JSON.stringify(owner.labels);
 }
 
 function foldersIn(folder: string): string[] {

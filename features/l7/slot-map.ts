@@ -92,3 +92,12 @@ export function deleteLeakedSlots({ object: { maps } }: SlotDatapath): void {
   const keys = [...maps.slot.entries()].map(([key]) => key);
   maps.slot.deleteAll(keys.filter(({ egress, ingress }) => !used.has(egress) || !used.has(ingress)));
 }
+
+/**
+ * Returns the labels that make up the security identity of the container with this address. Unlike the identity's
+ * number, they are never reused for another identity.
+ */
+export function labelsAt({ endpoints }: SlotDatapath, address: string): string | undefined {
+  const owner = endpoints.list().find(({ addresses }) => addresses.includes(address))?.owner;
+  return owner && JSON.stringify(owner.labels);
+}

@@ -185,9 +185,8 @@ test('a denial while learning resets the connections to its name, and the next -
 
 test('a proxy that is frozen or killed is replaced, and a webhook is told for how long', async (host, context) => {
   const received: string[] = [];
-  await using webhook = createServer(async (request, response) => {
-    received.push(await text(request));
-    response.end();
+  await using webhook = createServer((request, response) => {
+    void text(request).then((body) => (received.push(body), response.end()));
   }).listen({ fd: inside(host.machine, () => openServer('127.0.0.1', 9000, 'TCP')) });
   await once(webhook, 'listening');
   await host.run(['sh', '-ec', 'umask 077; echo ntfy http://127.0.0.1:9000/ >/run/webhooks']);

@@ -1,6 +1,6 @@
 /** Connections with rules on requests: which slot they get, both legs through the proxy, and changes of the rules. */
 import assert from 'node:assert/strict';
-import { CtFlag, EndpointFlag, Passthrough } from '../../bpf/index.ts';
+import { CtFlag, EndpointFlag } from '../../bpf/index.ts';
 import type { RequestEntry, SlotKey } from '../../bpf/index.ts';
 import { CASTS, GATEWAY } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
@@ -19,66 +19,26 @@ import {
 import type { Case, Step, Where } from './case.ts';
 import { clusterOf, fromVxlan, IDENTITY, setAddress } from './cluster.ts';
 import { only } from './connection.ts';
-import { allowingAll, type Entry, PEER_ANY, PEER_NETWORK, PEER_WORLD } from './policy-entries.ts';
-import { sentByProxy, withSlot } from './proxy-frame.ts';
-import { publicationOf, publish, TCP } from './published.ts';
+import { PEER_ANY, PEER_NETWORK, PEER_WORLD } from './policy-entries.ts';
+import { sentByProxy } from './proxy-frame.ts';
+import {
+  after,
+  EGRESS,
+  fromProxy,
+  INGRESS,
+  keyOf,
+  LATER,
+  nextPolicy,
+  proxied,
+  rules,
+  slots,
+} from './proxy-rules.ts';
+import { publicationOf, publish } from './published.ts';
 import type { Rig } from './rig.ts';
-import { masqueraded, onePort, OUTSIDE_PORT } from './translation.ts';
+import { masqueraded, OUTSIDE_PORT } from './translation.ts';
 import { icmpError } from './unreachable.ts';
 
-const [INGRESS, EGRESS] = [1, 2];
-/** The identity of `web` after an allow. */
-const LATER = 2001;
-const fromProxy: Where = { program: 'from_l7', device: 'bridge' };
-
-/** The slot for sets 1 to 9 has the digits of both. Audit mode adds 0x100 for egress, and 0x200 for ingress. */
-function slotOf({ egress, ingress, egressAudited, ingressAudited }: SlotKey): number {
-  return (ingressAudited << 9) | (egressAudited << 8) | (egress << 4) | ingress;
-}
-
-const keyOf = (sets: Partial<SlotKey>): SlotKey => ({
-  egress: 0,
-  ingress: 0,
-  egressAudited: 0,
-  ingressAudited: 0,
-  ...sets,
-});
-const slots =
-  (...all: Partial<SlotKey>[]) =>
-  (rig: Rig): void => {
-    for (const sets of all) rig.maps.slot.set(keyOf(sets), slotOf(keyOf(sets)));
-  };
-
 const NEAR_1_FAR_2 = { near: 1, far: 2, group: 0 };
-
-/** Gives an identity rules on requests for port 80. */
-const rules =
-  (subject: number, direction: number, sets: number | RequestEntry, { peer = PEER_ANY, port = 80 } = {}) =>
-  (rig: Rig): void => {
-    const { generation } = rig;
-    const key = { prefixLength: 128, generation, subject, peer, direction, protocol: TCP, port };
-    rig.maps.request.set(key, typeof sets === 'number' ? { far: sets, near: sets, group: 0 } : sets);
-  };
-
-/** Begins a generation that allows everything, and has no rules on requests. */
-function nextPolicy(rig: Rig): void {
-  rig.policy([...allowingAll(), { subject: LATER, peer: PEER_ANY, direction: 'egress' }], rig.generation + 1);
-}
-
-function start(rig: Rig): void {
-  nextPolicy(rig);
-  onePort(rig);
-  rig.configure({ proxy: rig.ifindex(fromProxy.device) });
-  slots({ ingress: 1 }, { ingress: 2 }, { ingress: 3 }, { egress: 1 }, { egress: 2 })(rig);
-}
-
-const after = (...steps: Step[]) => ({ given: inOrder(start, ...steps) });
-
-/** Returns a packet as the proxy receives it. */
-function proxied(packet: Packet, sets: Partial<SlotKey> = {}, ttl = 63): Packet {
-  return withSlot(packet, slotOf(keyOf(sets))).ip({ ttl });
-}
-
 const ofProxy = (packet: Packet): [Where, Packet] => [fromProxy, sentByProxy(packet)];
 
 for (const cast of CASTS) {
@@ -397,126 +357,7 @@ for (const cast of CASTS) {
       ofWeb(1),
     ),
   ];
-
-  const passing =
-    (set: number, kind: number = Passthrough.PASSTHROUGH_NAMES): Step =>
-    (rig) =>
-      rig.maps.passthrough.set(set, kind);
-  const toWorld = out.tcp({ flags: 'A' }).payload('data');
-  const handshake = inOrder([leaving(web), out], [entering(web), ofWorld], [leaving(web), toWorld]);
-  const checked = inOrder(nextPolicy, ofWeb(2), passing(2));
-  const denying = inOrder(nextPolicy, ofWeb(2), passing(2, Passthrough.PASSTHROUGH_DENIALS));
-  const allowedBy =
-    (entry: Partial<Entry>): Step =>
-    (rig) =>
-      rig.policy(
-        [{ subject: web.identity, peer: PEER_WORLD, direction: 'egress', ...entry }],
-        rig.generation + 1,
-      );
-  const free = allowedBy({ rule: 0 });
-  const viaStack = (each: Case): Case => ({ ...each, way: 'stack' });
-  const stays = (name: string, ...steps: Step[]): Case =>
-    viaStack(caseOf(name, [leaving(web), toWorld], 'stack', after(...steps)));
-  const isChecked = (name: string, packet: Packet, ...steps: Step[]): Case =>
-    viaStack(gets(name, packet, { egress: 2 }, ...steps));
-  const inProxy = inOrder(ofWeb(1), [leaving(web), syn]);
-  const escaping = (rig: Rig): void => rig.maps.released.set(1, 1);
-  const checksOfNames = [
-    stays(
-      'an unrestricted connection stays outside the proxy under a new check of names',
-      free,
-      handshake,
-      checked,
-    ),
-    stays(
-      'a connection stays outside the proxy through further changes of a check of names',
-      free,
-      handshake,
-      checked,
-      [leaving(web), toWorld],
-      checked,
-    ),
-    isChecked(
-      'a SYN on a connection that has stayed outside the proxy gets the check of names',
-      out,
-      free,
-      handshake,
-      checked,
-      [leaving(web), toWorld],
-    ),
-    isChecked(
-      'a connection that was not answered gets a new check of names',
-      toWorld,
-      free,
-      [leaving(web), out],
-      checked,
-    ),
-    isChecked(
-      'a connection that a rule has allowed gets a new check of names',
-      toWorld,
-      allowedBy({ rule: 3 }),
-      handshake,
-      checked,
-    ),
-    isChecked('an unrestricted connection gets a new denial of names', toWorld, free, handshake, denying),
-    isChecked(
-      'an unrestricted connection gets new rules on requests',
-      toWorld,
-      free,
-      handshake,
-      nextPolicy,
-      ofWeb(2),
-    ),
-    gets(
-      'a connection of released rules keeps them under a check of names',
-      data,
-      { egress: 1 },
-      inProxy,
-      checked,
-      release,
-    ),
-    gets(
-      'a connection keeps its check of names in place of another',
-      data,
-      { egress: 1 },
-      inProxy,
-      checked,
-      passing(1),
-    ),
-    gets(
-      'a connection leaves its rules on requests for a check of names',
-      data,
-      { egress: 2 },
-      inProxy,
-      checked,
-    ),
-    gets(
-      'a connection of released rules gets a denial that may be for its name',
-      data,
-      { egress: 2 },
-      inProxy,
-      denying,
-      release,
-    ),
-    gets(
-      'a connection of released rules escapes the denials of other names',
-      data,
-      { egress: 1 },
-      inProxy,
-      denying,
-      escaping,
-    ),
-    gets(
-      'a connection that escapes denials follows new rules on requests',
-      data,
-      { egress: 2 },
-      inProxy,
-      nextPolicy,
-      ofWeb(2),
-      escaping,
-    ),
-  ];
-  runCases([...choices, ...legs, ...changes, ...checksOfNames], family);
+  runCases([...choices, ...legs, ...changes], family);
 }
 
 const web4 = CASTS[0].web;
