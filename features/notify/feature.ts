@@ -1,6 +1,6 @@
 /**
- * Notifies webhooks of new entries of `weir review`, and of a status that is not Ok. Each host sends its own messages, so
- * it can also report that it has lost its cluster. Without the setting `notify-file`, nothing runs.
+ * Notifies webhooks of new entries of `weir review`, of a status that is not Ok, and of gaps. Each host sends its own messages, so
+ * it can also report that it has lost its cluster. Without the setting `notify-file`, only the log has the gaps.
  */
 import { join } from 'node:path';
 import {
@@ -20,15 +20,19 @@ import {
   storeSubsystem,
 } from '../../base/feature/index.ts';
 import { questionsSubsystem } from '../../cluster/feature.ts';
+import { readySubsystem } from '../../network/feature.ts';
 import { pageSettings } from '../page/settings.ts';
 import { Deliveries } from './deliveries.ts';
 import { type Gap, reportGap } from './gap.ts';
+import { Heartbeat } from './heartbeat.ts';
 import { type Notification, singleLine } from './message.ts';
 import { Queue } from './queue.ts';
 import { notifySettings } from './settings.ts';
 import { StatusChanges } from './status-changes.ts';
 
 const QUEUE_FILE = 'notifications.json';
+const HEARTBEAT_FILE = 'heartbeat';
+const HEARTBEAT_MS = 1000;
 const TEST_QUESTION = 'notify-test';
 /** The time for another host to answer, which includes the time that it gives its webhooks. */
 const ANSWER_MS = 14_000;
@@ -136,4 +140,33 @@ function statusTask({ all, supervisor }: CommonInputs, changes: StatusChanges, s
   return { name: 'watch the status', afterMs: CHECK_MS, run };
 }
 
-export const notifyFeature: Feature = { subsystems: [notifySubsystem], stateFiles: [`${QUEUE_FILE}*`] };
+/** Reports the agent's own gaps. The first beat comes late, so that an agent which only ends a deadline leaves the gap open. */
+const heartbeatSubsystem = defineSubsystem({
+  name: 'heartbeat',
+  needs: [notifySubsystem, readySubsystem],
+  open: ({ config, notifier, supervisor }) => {
+    const heartbeat = new Heartbeat(join(config.runDir, HEARTBEAT_FILE), (ms) =>
+      notifier.reportGap({
+        process: 'agent',
+        ms,
+        effect: 'no container could start, and no rule could change',
+      }),
+    );
+    const run = (): void => heartbeat.beat();
+    return backgroundTasks(supervisor, [
+      {
+        name: 'write the heartbeat',
+        afterMs: HEARTBEAT_MS,
+        everyMs: HEARTBEAT_MS,
+        maxRetryMs: HEARTBEAT_MS,
+        run,
+      },
+    ]);
+  },
+});
+
+export const notifyFeature: Feature = {
+  subsystems: [notifySubsystem, heartbeatSubsystem],
+  runFiles: [HEARTBEAT_FILE],
+  stateFiles: [`${QUEUE_FILE}*`],
+};
