@@ -20,6 +20,7 @@ import { parseMapSizes } from '../network/settings.ts';
 import { type CachedScript, openCodeCache } from './code-cache.ts';
 import { loadConfig } from './config/config.ts';
 import type { AgentConfig } from './config/settings.ts';
+import { startWatchdog } from './watchdog.ts';
 
 /** The exit code for a wrong command line or configuration. */
 const USAGE = 2;
@@ -79,6 +80,7 @@ async function run(argv: string[], script: CachedScript): Promise<AgentConfig | 
   const log = createLog({ level: config.logLevel, format: config.logFormat });
   const supervisor = new Supervisor(log);
   superviseProcess(log, supervisor);
+  const watchdog = startWatchdog(supervisor, log);
   const options = { config, settings, log, supervisor, restart };
   const onWait = (message: string): void => log.info(message);
   // The timer's run does not wait, because the other process takes over or removes the state. The timer repeats it.
@@ -116,6 +118,7 @@ async function run(argv: string[], script: CachedScript): Promise<AgentConfig | 
     });
   }
   await saveCode(script, config.runDir);
+  watchdog?.tighten();
   process.stdout.write(
     `weir agent ${readBuild().version} is ready: plugin ${config.pluginSocket}, API ${config.runDir}/weir.sock\n`,
   );

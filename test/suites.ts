@@ -231,7 +231,11 @@ const SCENES: Omit<Suite, 'part' | 'folder'>[] = [
   { name: 'web page', files: 'ui page-decisions', concerns: 'ui features/page observe/query' },
   { name: 'Compose stacks', files: 'stacks/*', concerns: 'driver features/bridges ipam network/endpoint' },
   { name: 'Debian package', files: 'package', peers: 'package-depends', concerns: DELIVERY },
-  { name: 'restrictions of the units', files: 'unit-restrictions', concerns: 'plugin-config' },
+  {
+    name: 'restrictions of the units',
+    files: 'unit-restrictions',
+    concerns: 'plugin-config agent/watchdog.ts agent/watchdog-thread.ts',
+  },
 ];
 
 /** The lab tests that run only with `--long`, each on hosts of its own. */

@@ -122,6 +122,19 @@ test(
   },
 );
 
+test('systemd replaces a frozen agent, and the next one logs the gap', NEEDS_SYSTEMD, async () => {
+  const show = (property: string): Promise<string> =>
+    machine.run(['systemctl', 'show', '-P', property, 'weir']);
+  await eventually(async () => assert.equal(await show('WatchdogUSec'), '5s'));
+  await eventually(() => machine.run(['test', '-s', '/run/weir/heartbeat']));
+  const frozen = await show('MainPID');
+  await sh(`kill -STOP ${frozen}`);
+  const gap = 'journalctl -u weir | grep -E "the agent did not answer for [0-9]+ s"';
+  await until('the next agent has logged the gap', () => sh(gap).catch(() => undefined), 60_000);
+  assert.notEqual(await show('MainPID'), frozen);
+  await eventually(async () => assert.match(await machine.run(['weir', 'status']), /docker: +Ok/));
+});
+
 test('an upgrade restarts the agent, renews the CNI plugin and loses no packet', LONG, async () => {
   await startContainers();
   const label = 'weir.ingress=server:80 GET /public/.*';

@@ -4,12 +4,12 @@
  * the agent itself. WEIR_TEST_ROOT is the root folder of a system with another systemd.
  */
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { BootedMachine, NEEDS_SYSTEMD } from './booted-machine.ts';
 import { CHECKOUT } from './host.ts';
-import { run } from './run.ts';
+import { run, until } from './run.ts';
 
 type Report = Map<string, string>;
 
@@ -107,6 +107,34 @@ test('the units deny their system calls also to a process with all capabilities'
     for (const name of DENIED_CALLS) assert.equal(report.get(name) ?? 'EPERM', 'EPERM', `${name} in ${unit}`);
   }
 });
+
+test(
+  "the agent's watchdog spares an event loop that works long, and not one that is blocked",
+  NEEDS_SYSTEMD,
+  async (context) => {
+    const agent = join(CHECKOUT, 'dist/agent');
+    if (![agent, process.execPath].every((path) => existsSync(inMachine(path))))
+      return context.skip(
+        'the booted machine sees only the root file system, and this clone is on another one',
+      );
+    const script = `import { writeFileSync } from 'node:fs';
+    import { silentLog, Supervisor } from '${agent}/../base/core/index.js';
+    import { startWatchdog } from '${agent}/watchdog.js';
+    startWatchdog(new Supervisor(silentLog), silentLog).tighten();
+    setTimeout(() => {
+      for (const end = Date.now() + 9000; Date.now() < end; );
+      writeFileSync('/worked', '');
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+    }, 500);`;
+    writeFileSync(inMachine('/stall.mjs'), script);
+    const own = `[Service]\nRestart=no\nExecStartPre=\nExecStartPost=\nExecStart=\nExecStart=${process.execPath} /stall.mjs`;
+    writeFileSync(inMachine('/run/systemd/system/stall.service'), `${unitText('weir.service')}\n${own}`);
+    await machine.run(['systemctl', 'start', 'stall']);
+    const result = (): Promise<string> => machine.run(['systemctl', 'show', '-P', 'Result', 'stall']);
+    await until('the process has ended', async () => (await result()) !== 'success', 60_000);
+    assert.deepEqual([await result(), existsSync(inMachine('/worked'))], ['watchdog', true]);
+  },
+);
 
 test("the manual's drop-ins return one right, or all of them", NEEDS_SYSTEMD, async () => {
   const page = readFileSync(join(CHECKOUT, 'docs/reference/systemd.md'), 'utf8');

@@ -5,7 +5,7 @@
  */
 import { lastErrno, libc, writePointer } from '../ebpf/libbpf.ts';
 import { KernelError } from '../failure.ts';
-import { SOCK_CLOEXEC, SOCK_DGRAM, SOL_SOCKET } from '../netlink/socket-address.ts';
+import { SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET } from '../netlink/socket-address.ts';
 
 const FIRST_FD = 3;
 const AF_UNIX = 1;
@@ -26,15 +26,21 @@ export function passedDescriptors(environment: NodeJS.ProcessEnv = process.env):
   return Array.from({ length: Number(LISTEN_FDS) }, (_, i) => ({ fd: FIRST_FD + i, name: names[i] ?? '' }));
 }
 
+/** Connects to the service manager's socket, from `$NOTIFY_SOCKET`, and returns the descriptor. Throws KernelError. */
+export function connectToServiceManager(path: string): number {
+  const socket = libc().socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+  const address = Buffer.from(`\u0001\0${path.replace(/^@/, '\0')}`); // struct sockaddr_un
+  if (libc().connect(socket, address, address.length) < 0)
+    throw new KernelError(`connect to ${path}`, lastErrno());
+  return socket;
+}
+
 export class DescriptorStore {
   readonly #socket: number;
 
-  /** Connects to the service manager's socket, from `$NOTIFY_SOCKET`. Throws KernelError. */
+  /** Connects as `connectToServiceManager` does. */
   constructor(path: string) {
-    this.#socket = libc().socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    const address = Buffer.from(`\u0001\0${path.replace(/^@/, '\0')}`); // struct sockaddr_un
-    if (libc().connect(this.#socket, address, address.length) < 0)
-      throw new KernelError(`connect to ${path}`, lastErrno());
+    this.#socket = connectToServiceManager(path);
   }
 
   /** Stores a copy of a descriptor. The service manager removes it by itself if the peer closes the connection. */
