@@ -10,7 +10,8 @@
  */
 import type { RequestListener, Server } from 'node:http';
 import { rm } from 'node:fs/promises';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { Server as SocketServer } from 'node:net';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { compareSocket, http, isListening, listenOn, type UnfinishedCalls } from '../../base/core/index.ts';
 import { DescriptorStore, passedDescriptors, peekSocket, socketDescriptor } from '../../base/kernel/index.ts';
 import type { Listener } from '../../base/core/index.ts';
@@ -92,16 +93,34 @@ async function listenAt(
         // connect.
         await rm(where, { force: true });
         await sleep(ACCEPT_MS);
+        await emptyBacklog(server);
       }
-      const closed = new Promise((resolve) => server.close(resolve));
+      // The HTTP server's own `close` would also end the connections whose request has not been read yet.
+      const closed = new Promise((resolve) => SocketServer.prototype.close.call(server, resolve));
       const late = setTimeout(() => {
         calls?.close();
         server.closeAllConnections();
       }, ANSWER_MS);
       await closed;
       clearTimeout(late);
+      server.close(); // stops its timer
     },
   };
+}
+
+/**
+ * Resolves when the server has accepted all connections that wait. Node.js accepts one in each turn of its event loop,
+ * so a busy agent can be many behind. Closing would reset them unseen. dockerd would repeat each without its body, and
+ * the next agent would refuse it, or would take it for another interrupted call of the same method.
+ */
+async function emptyBacklog(server: Server): Promise<void> {
+  for (let isEmpty = false; !isEmpty;) {
+    isEmpty = true;
+    server.once('connection', () => (isEmpty = false));
+    // The first one may end the current turn, which has already polled.
+    await nextTurn();
+    await nextTurn();
+  }
 }
 
 /**
