@@ -41,6 +41,8 @@ const [folder, file] = [join(runDir, 'proxy/connector'), join(runDir, 'login')];
 netlink.setLinkUp(netlink.link('lo')!.index);
 const datapath = await rig.startDatapath(bpffs.path, { nativeCidrs: [RANGE] });
 datapath.enforcement.apply(RULES);
+/** The processes whose gaps were reported. */
+const gaps: string[] = [];
 const [named, other] = [await container(1), await container(2)];
 /** Answers a query for the IPv4 address of `at-11-0-0-1.example` with 11.0.0.1, and others with none. */
 const dns = createSocket('udp4', (query, { port }) => {
@@ -103,6 +105,7 @@ async function start(context: TestContext, proxy: TestServer, credentials: strin
       policy: {},
       connections: { requests: new Set() },
     },
+    notifier: { reportGap: ({ process }: { process: string }) => gaps.push(process) },
     learnedNames: { addressesOf: (name: string) => learned.get(name) ?? [] },
     networks: { subnets: () => [{ cidr: SUBNET }] },
     monitor: { names: { partyAt: () => ({}) }, publish: (event: RequestEvent) => events.push(event) },
@@ -239,6 +242,7 @@ test('the status is a failure while the connector has ended, or the proxy is unr
   );
   await supervisor.tick();
   assert.match(await status(), /^warning: the connector to the upstream proxy ended unexpectedly/);
+  assert.deepEqual(gaps, ['connector to the upstream proxy']);
   proxy.close();
   assert.equal(await status(true), `${FAILURE} the upstream proxy PROXY cannot be reached (ECONNREFUSED)`);
 });
