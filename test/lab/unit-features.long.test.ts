@@ -272,20 +272,34 @@ test('an allow expires while the service is stopped, and weir.socket then starts
   await eventually(() => sh('systemctl is-active weir'));
 });
 
-test('an allow expires while the service is frozen, and the agent returns when it is thawed', async () => {
+/** Freezes the service just before an allow ends. `ended` is a script that succeeds once the frozen agent is dealt with. */
+async function expectExpiryWhileFrozen(ended: string): Promise<void> {
   await sh('weir allow named web:80 --for 1h');
   const web = await sh("docker inspect -f '{{.NetworkSettings.Networks.shop.IPAddress}}' web");
   await expectHello(() => fetchIn('named', `${web}/public`));
-  await sh('rm /var/lib/weir/deadline.log; weir allow named web:80 --for 10s; systemctl freeze weir');
+  await sh('rm -f /var/lib/weir/deadline.log; weir allow named web:80 --for 10s; systemctl freeze weir');
   try {
-    await eventually(() => sh('journalctl -t weir | grep "killing the agent"'));
-    await eventually(() => sh('cat /var/lib/weir/deadline.log >&2; test ! -e /var/lib/weir/deadline'));
+    await eventually(() => sh(ended));
+    await eventually(() => sh('test ! -e /var/lib/weir/deadline'));
     await assert.rejects(fetchIn('named', `${web}/public`), /timed out|Timeout/);
   } finally {
     await sh('systemctl thaw weir');
   }
   await eventually(() => sh('weir status'));
   await expectRules();
+}
+
+test('an allow expires while the service is frozen, whose agent the watchdog kills', () =>
+  expectExpiryWhileFrozen('journalctl | grep -E "weir.service: Watchdog timeout|killing the agent"'));
+
+test('without the watchdog, the timer ends an allow of a frozen service, whose agent returns when it is thawed', async () => {
+  const dropIn = '/run/systemd/system/weir.service.d';
+  await sh(`mkdir -p ${dropIn}; printf '[Service]\\nWatchdogSec=0\\n' >${dropIn}/debug.conf`);
+  await sh('systemctl daemon-reload; systemctl restart weir');
+  await expectExpiryWhileFrozen(
+    'journalctl -t weir | grep "killing the agent"; cat /var/lib/weir/deadline.log',
+  );
+  await sh(`rm ${dropIn}/debug.conf; systemctl daemon-reload`);
 });
 
 test('a restart keeps the proxy, etcd and the rules', async () => {
