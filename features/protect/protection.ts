@@ -41,8 +41,13 @@ export function selectorName(selector: Selector): string {
   return NAME_KEYS.flatMap((key) => selector[key] ?? []).join('/') || '*';
 }
 
+/** All lines of a list share one selector, and each change of the rules needs the key of every line. */
+const selectorKeys = new WeakMap<Selector, string>();
+
 export function selectorKey(selector: Selector): string {
-  return JSON.stringify(selector, Object.keys(selector).toSorted());
+  const key = selectorKeys.get(selector) ?? JSON.stringify(selector, Object.keys(selector).toSorted());
+  selectorKeys.set(selector, key);
+  return key;
 }
 
 export function includes(outer: Selector, inner: Selector): boolean {

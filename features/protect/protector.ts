@@ -70,6 +70,7 @@ export class Protector {
   readonly withdrawal: Withdrawal;
   readonly #sources: ProtectorSources;
   readonly #views = new WeakMap<readonly Rule[], PolicyView>();
+  readonly #planned = new WeakMap<Protection, { before: readonly Rule[]; after: Rule[] }>();
   /** The hosts whose last answer has shown a release that can enforce these rules. */
   readonly #upToDate = new Set<string>();
 
@@ -151,7 +152,7 @@ export class Protector {
         now: this.#sources.now(),
         entries: reports.entries,
         blockListOf: (name) => this.#sources.blockListOf(name),
-        preview: (protection) => this.view(withProtection(rules, protection, this.#sources.surroundings())),
+        preview: (protection) => this.view(this.#rulesWith(rules, protection)),
       }),
     );
   }
@@ -260,6 +261,15 @@ export class Protector {
     return { entries, members: all.flatMap(({ members }) => members), unavailable, earlier };
   }
 
+  /** Returns the policy with a planned protection. A decision needs it twice: for its preview, and to store it. */
+  #rulesWith(rules: readonly Rule[], planned: Protection): Rule[] {
+    const known = this.#planned.get(planned);
+    if (known?.before === rules) return known.after;
+    const after = withProtection(rules, planned, this.#sources.surroundings());
+    this.#planned.set(planned, { before: rules, after });
+    return after;
+  }
+
   async #apply(
     plan: (view: PolicyView, rules: readonly Rule[]) => Promise<Plan>,
     isDry = false,
@@ -272,7 +282,7 @@ export class Protector {
       const view = this.view(current.rules);
       const planned = await plan(view, current.rules);
       change = describe(view, planned);
-      const rules = withProtection(current.rules, planned.protection, this.#sources.surroundings());
+      const rules = this.#rulesWith(current.rules, planned.protection);
       const own = rules.filter(isProtectRule);
       if (isSameJson(own, current.rules.filter(isProtectRule))) return undefined;
       await policy.pending.requireNone(current);

@@ -104,7 +104,7 @@ export function withProtection(
 ): Rule[] {
   const own = [
     ...scopes.flatMap((scope) => scopeRules(scope, scopes, surroundings)),
-    ...Array.from(groupBy(lines, listKey).values(), (list) => listRule(list, scopes, surroundings)),
+    ...Array.from(groupBy(lines, listKey).values(), (list) => knownListRule(list, scopes, surroundings)),
   ];
   // Other hosts parse the rules, so none may be stored that they would refuse.
   const parsed = own.length === 0 ? [] : parsePolicy(JSON.stringify(own), 'the rules of weir protect');
@@ -193,9 +193,24 @@ function namelessItems(list: readonly Line[], allowed: readonly string[]): Egres
   ];
 }
 
-function listRule(list: readonly Line[], scopes: readonly Scope[], surroundings: Surroundings): Rule {
+/** The latest rule of each list, with the text of what it depends on. A change usually concerns one list of many. */
+const knownRules = new Map<string, { source: string; rule: Rule }>();
+const MAX_KNOWN = 4096;
+
+function knownListRule(list: readonly Line[], scopes: readonly Scope[], surroundings: Surroundings): Rule {
+  const [key, isEnforced] = [listKey(list[0]!), findScope(scopes, list[0]!.selector)?.state === 'enforced'];
+  const source = JSON.stringify([isEnforced, surroundings, list[0]!.selector, list.map(lineText)]);
+  const known = knownRules.get(key);
+  if (known?.source === source) return known.rule;
+  if (knownRules.size >= MAX_KNOWN) knownRules.clear();
+  const rule = listRule(list, isEnforced, surroundings);
+  knownRules.set(key, { source, rule });
+  return rule;
+}
+
+function listRule(list: readonly Line[], isEnforced: boolean, surroundings: Surroundings): Rule {
   const [{ selector, direction }, { checksServerNames }] = [list[0]!, surroundings];
-  const { allowed, denied } = activeEntries(list, findScope(scopes, selector)?.state === 'enforced');
+  const { allowed, denied } = activeEntries(list, isEnforced);
   const checked = toItems(
     allowed.filter((entry) => !hasNoName(entry)),
     direction,
