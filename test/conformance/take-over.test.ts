@@ -76,7 +76,7 @@ async function compare(): Promise<string> {
   return `${drift.status().state} ${JSON.stringify(drift.status().details)}`;
 }
 
-test('a comparison replaces a process that hangs, and leaves no trace in one that answers', async () => {
+test('a process that hangs is replaced, and a comparison leaves no trace in one that answers', async () => {
   await allow('/a');
   const { pids } = rig;
   rig.records.length = 0;
@@ -85,7 +85,9 @@ test('a comparison replaces a process that hangs, and leaves no trace in one tha
   await rig.record((record) => pathOf(record) === '/last');
   assert.deepEqual(rig.records, []);
   await stopProcess(pids[0]!);
-  assert.equal(await compare(), 'ok {"differences":0,"repaired":1}');
+  // The regular probe and the comparison share their verdict, and either may replace the process.
+  assert.match(await compare(), /^ok \{"differences":0,/);
+  await allow('/a');
   assert.deepEqual(await statuses(rig.connect(SLOT)), [200, 403]);
   assert.match(rig.engine.problem ?? '', /stopped answering/);
 });

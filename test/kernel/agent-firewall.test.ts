@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
@@ -100,6 +100,7 @@ describe('the firewall and the block lists of an agent', () => {
     await crowd.stop('SIGTERM');
     for (const name of readdirSync(crowd.stateDir))
       if (name !== 'firewall.json') rmSync(join(crowd.stateDir, name), { recursive: true });
+    writeFileSync(join(crowd.stateDir, 'store.json.accept'), '');
     await crowd.start();
     await assertFlow(8081);
     await crowd.client.call('deleteFirewallRule');
