@@ -169,6 +169,11 @@ function parseDenials(text: string, stack?: string): Denial[] {
 function parseDenial(text: string, stack?: string): Denial {
   if (text.startsWith('@'))
     throw invalidItem('a preset cannot be denied', 'write its names, which "weir preset show" lists');
+  const [, service, port = ''] = /^([-\w]+)\.weir(:\S+)?$/.exec(text) ?? [];
+  if (service !== undefined) {
+    const { toPorts } = parseItem(`world${port}`, stack);
+    return { egressDeny: [{ toFrontends: [`service:${service}`], ...(toPorts && { toPorts }) }] };
+  }
   rejectMistake(text);
   const { name, ...item } = withBothMeanings(parseItem(text, stack));
   const [portRule] = item.toPorts ?? [];

@@ -60,6 +60,8 @@ test('a service is denied by its name or its exact address, on the port that the
   for (const entry of [
     'git',
     'git:2222',
+    'git.weir',
+    'git.weir:2222',
     'git/tcp',
     '10.210.0.7',
     '10.210.0.7/32:2222',
