@@ -30,7 +30,7 @@ const ORDERS: [promise: string, subsystem: string, needs: string[]][] = [
   [
     'policy is in force before Docker can start a container',
     'plugin',
-    ['enforcement', 'requests', 'DNS', 'DNS in place of Docker'],
+    ['enforcement', 'requests', 'DNS', 'resolver'],
   ],
   [
     'labels of images are known before Docker can start a container',
@@ -58,7 +58,7 @@ const ORDERS: [promise: string, subsystem: string, needs: string[]][] = [
     'cluster',
     ['routes of the network'],
   ],
-  ['a DNS answer can wait for the proxies', 'DNS', ['requests', 'upstream proxy']],
+  ['a DNS answer can wait for the proxies', 'resolver', ['requests', 'upstream proxy']],
   [
     'the rules of the host and of Kubernetes are restored',
     'enforcement',

@@ -136,7 +136,7 @@ int hold_queries(struct __sk_buff *skb)
 	if (skb->ifindex != 1 /* lo */ || skb->protocol != bpf_htons(ETH_P_IP))
 		return PACKET_PASS;
 	bpf_skb_load_bytes(skb, offsetof(struct iphdr, daddr), &address, sizeof(address));
-	if (address != RESOLVER_ADDRESS || skb->tc_index == AGENT_MARK || skb->tc_index == FILTERED_MARK)
+	if (address != RESOLVER_ADDRESS || skb->tc_index == OWN_MARK || skb->tc_index == FILTERED_MARK)
 		return PACKET_PASS;
 	/* The verifier allows offsets only on a plain copy of the pointer. */
 	receiver = skb->sk;

@@ -12,6 +12,8 @@ export type { Event } from './event.ts';
 export { EventStream, type RawEvent } from './maps/event-stream.ts';
 export * from './layout.gen.ts';
 export { EMPTY_CONFIG, MAPS, type Maps, openMaps, SIZABLE, type SizableMap } from './maps/maps.ts';
+export { openResolverMaps, openSiblingMaps, RESOLVER_MAPS } from './maps/maps.ts';
+export type { ResolverMaps, SiblingMaps } from './maps/maps.ts';
 export { DatapathObject, loadEarly } from './loader/object.ts';
 export type { DatapathOptions, EarlyLoad, ProgramName, UplinkProgram } from './loader/object.ts';
 export { mapSizesFor } from './loader/map-sizes.ts';

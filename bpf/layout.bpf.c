@@ -13,6 +13,8 @@
 #include "lib/overlay/health.h"
 #include "lib/overlay/node.h"
 #include "lib/packet/parse.h"
+#include "lib/dns/siblings.h"
+#include "lib/policy/named.h"
 #include "lib/router/claims.h"
 #include "lib/service/socket.h"
 
@@ -27,6 +29,8 @@ EXPORT(struct, claim_key);
 EXPORT(struct, claim);
 EXPORT(struct, ipcache_key);
 EXPORT(struct, ipcache_entry);
+EXPORT(struct, named_key);
+EXPORT(struct, named_entry);
 EXPORT(struct, policy_key);
 EXPORT(struct, policy_entry);
 EXPORT(struct, request_entry);
@@ -55,6 +59,7 @@ EXPORT(struct, backend_key);
 EXPORT(struct, backend);
 EXPORT(struct, name_key);
 EXPORT(struct, name_entry);
+EXPORT(struct, sibling_client);
 EXPORT(struct, proxy);
 EXPORT(struct, client_port);
 EXPORT(struct, socket_probe);

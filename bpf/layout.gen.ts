@@ -281,6 +281,50 @@ export function encodeIpcacheEntry(value: IpcacheEntry, bytes: Buffer = Buffer.a
   return bytes;
 }
 
+/** struct named_key */
+export interface NamedKey {
+  address: string;
+  container: number;
+  subject: number;
+}
+export const namedKeySize = 24;
+export const namedKeyOffset = { address: 0, container: 16, subject: 20 } as const;
+export function decodeNamedKey(bytes: Buffer, at = 0): NamedKey {
+  return {
+    address: addressFromBytes(bytes, at),
+    container: bytes.readUInt32LE(at + 16),
+    subject: bytes.readUInt32LE(at + 20),
+  };
+}
+export function encodeNamedKey(value: NamedKey, bytes: Buffer = Buffer.alloc(24), at = 0): Buffer {
+  addressBytes(value.address).copy(bytes, at);
+  bytes.writeUInt32LE(value.container, at + 16);
+  bytes.writeUInt32LE(value.subject, at + 20);
+  return bytes;
+}
+
+/** struct named_entry */
+export interface NamedEntry {
+  identity: number;
+  former: number;
+  since: number;
+}
+export const namedEntrySize = 12;
+export const namedEntryOffset = { identity: 0, former: 4, since: 8 } as const;
+export function decodeNamedEntry(bytes: Buffer, at = 0): NamedEntry {
+  return {
+    identity: bytes.readUInt32LE(at),
+    former: bytes.readUInt32LE(at + 4),
+    since: bytes.readUInt32LE(at + 8),
+  };
+}
+export function encodeNamedEntry(value: NamedEntry, bytes: Buffer = Buffer.alloc(12), at = 0): Buffer {
+  bytes.writeUInt32LE(value.identity, at);
+  bytes.writeUInt32LE(value.former, at + 4);
+  bytes.writeUInt32LE(value.since, at + 8);
+  return bytes;
+}
+
 /** struct policy_key */
 export interface PolicyKey {
   prefixLength: number;
@@ -1081,6 +1125,39 @@ export function decodeNameEntry(bytes: Buffer, at = 0): NameEntry {
 export function encodeNameEntry(value: NameEntry, bytes: Buffer = Buffer.alloc(32), at = 0): Buffer {
   addressBytes(value.ip4).copy(bytes, at);
   addressBytes(value.ip6).copy(bytes, at + 16);
+  return bytes;
+}
+
+/** struct sibling_client */
+export interface SiblingClient {
+  lists: number[];
+  groups: number[];
+}
+export const siblingClientSize = 32;
+export const siblingClientOffset = { lists: 0, groups: 16 } as const;
+export function decodeSiblingClient(bytes: Buffer, at = 0): SiblingClient {
+  return {
+    lists: [bytes.readUInt16LE(at), bytes.readUInt16LE(at + 2), bytes.readUInt16LE(at + 4), bytes.readUInt16LE(at + 6), bytes.readUInt16LE(at + 8), bytes.readUInt16LE(at + 10), bytes.readUInt16LE(at + 12), bytes.readUInt16LE(at + 14)],
+    groups: [bytes.readUInt16LE(at + 16), bytes.readUInt16LE(at + 16 + 2), bytes.readUInt16LE(at + 16 + 4), bytes.readUInt16LE(at + 16 + 6), bytes.readUInt16LE(at + 16 + 8), bytes.readUInt16LE(at + 16 + 10), bytes.readUInt16LE(at + 16 + 12), bytes.readUInt16LE(at + 16 + 14)],
+  };
+}
+export function encodeSiblingClient(value: SiblingClient, bytes: Buffer = Buffer.alloc(32), at = 0): Buffer {
+  bytes.writeUInt16LE(value.lists[0] ?? 0, at + 0);
+  bytes.writeUInt16LE(value.lists[1] ?? 0, at + 2);
+  bytes.writeUInt16LE(value.lists[2] ?? 0, at + 4);
+  bytes.writeUInt16LE(value.lists[3] ?? 0, at + 6);
+  bytes.writeUInt16LE(value.lists[4] ?? 0, at + 8);
+  bytes.writeUInt16LE(value.lists[5] ?? 0, at + 10);
+  bytes.writeUInt16LE(value.lists[6] ?? 0, at + 12);
+  bytes.writeUInt16LE(value.lists[7] ?? 0, at + 14);
+  bytes.writeUInt16LE(value.groups[0] ?? 0, at + 16 + 0);
+  bytes.writeUInt16LE(value.groups[1] ?? 0, at + 16 + 2);
+  bytes.writeUInt16LE(value.groups[2] ?? 0, at + 16 + 4);
+  bytes.writeUInt16LE(value.groups[3] ?? 0, at + 16 + 6);
+  bytes.writeUInt16LE(value.groups[4] ?? 0, at + 16 + 8);
+  bytes.writeUInt16LE(value.groups[5] ?? 0, at + 16 + 10);
+  bytes.writeUInt16LE(value.groups[6] ?? 0, at + 16 + 12);
+  bytes.writeUInt16LE(value.groups[7] ?? 0, at + 16 + 14);
   return bytes;
 }
 

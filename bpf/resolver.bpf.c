@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * A container queries Docker's DNS server at 127.0.0.11, so its queries stay on its loopback device. The agent must see
+ * A container queries Docker's DNS server at 127.0.0.11, so its queries stay on its loopback device. weir must see
  * them to enforce rules that allow DNS names, and to show names in flows. These programs run on that loopback device.
- * They pass the queries to the agent while it listens there, and otherwise copy Docker's answers to the agent
+ * They pass the queries to weir's resolver while it listens there, and otherwise copy Docker's answers to the agent
  * (lib/dns/resolver.h).
  *
  * A container gets the egress program and one of the four ingress programs. These differ in which queries they drop
- * while the agent is not running, so that no query bypasses the DNS rules. "The datapath" is weir's programs on the
+ * while the resolver is not running, so that no query bypasses the DNS rules. "The datapath" is weir's programs on the
  * container's veth pair.
  */
 #include "lib/config.h"
@@ -21,7 +21,7 @@ int resolver_egress(struct __sk_buff *skb)
 	return TC_ACT_UNSPEC;
 }
 
-/* Whether domains are blocked. It is read for each packet, so that `weir cleanup` can end the wait for an agent. */
+/* Whether domains are blocked. It is read for each packet, so that `weir cleanup` can end the wait for a resolver. */
 static __always_inline bool has_blocked_domains(void)
 {
 	const struct config *config = config_get();
@@ -31,7 +31,7 @@ static __always_inline bool has_blocked_domains(void)
 
 /*
  * Ingress, for a container that may query Docker's server itself. While domains are blocked, its connections wait for
- * the agent here, because Docker would give up on those that the datapath holds back.
+ * the resolver here, because Docker would give up on those that the datapath holds back.
  */
 SEC("tc")
 int guard_none(struct __sk_buff *skb)

@@ -50,7 +50,7 @@ export interface FlowNames {
   domainOf?(event: FlowEvent): string | undefined;
   /** Returns the last container that had an address which is now unused. */
   lastContainer(address: string): api.LastContainer | undefined;
-  identityLabels(identity: number): string[];
+  identityLabels(identity: number, address?: string): string[];
   ruleLabels(rule: number, revision: number): string[];
   /**
    * Returns the origins of the labels and network options that turn on default deny for an identity. An origin is a text
@@ -82,7 +82,7 @@ type Packet = EventEnds & Pick<FlowEvent, 'protocol' | 'ctState' | 'service' | '
 function namedPeer(ip: string, endpoint: number, identity: number, names: FlowNames): api.FlowPeer {
   const container = names.container(endpoint, ip, identity);
   // The identity of a stopped container may be deleted already, so prefer the container's own labels.
-  const labels = container?.identity === identity ? container.labels : names.identityLabels(identity);
+  const labels = container?.identity === identity ? container.labels : names.identityLabels(identity, ip);
   const peer: api.FlowPeer = { ip, identity, labels };
   if (endpoint !== 0) peer.endpointId = endpoint;
   const cluster =

@@ -86,9 +86,14 @@ export {
   type RequestKey,
 } from './resolve/request-entry.ts';
 export { allowsDns, decide } from './resolve/decide.ts';
-export { acceptsQuery, isResolvable, resolvableNames, verdictWithoutSecrets } from './resolve/decide-name.ts';
+export {
+  acceptsQuery,
+  lookupDenials,
+  resolvableNames,
+  verdictWithoutSecrets,
+} from './resolve/decide-name.ts';
 export { interceptedNames } from './resolve/intercepted-names.ts';
-export { METADATA } from './resolve/metadata.ts';
+export { METADATA } from './resolve/metadata-addresses.ts';
 export { deleteRules, mergeRules, selectRules } from './merge.ts';
 export { FRAMING } from './parse/header-match.ts';
 export { type ApiObject, type ApiPolicy, parseApiObject } from './parse/api-object.ts';
@@ -108,7 +113,9 @@ export type {
 export { readDocuments } from './parse/document.ts';
 export type { Field } from './parse/field.ts';
 export { parsePolicy } from './parse/parse.ts';
-export { PeerIndex, type Resolution, resolver } from './resolve/resolve.ts';
+export { type Grants, type GrantTable, NameGrants } from './resolve/name-grants.ts';
+export { type NamedPeer, NamedPeers } from './resolve/named-peers.ts';
+export { PeerIndex, type Resolution, resolver, SubjectPolicy } from './resolve/resolve.ts';
 export { rulesNeedingEncryption } from './report/rule-report.ts';
 export { type RuleReport, containerNamesIn, usedLabelKeys, reportRules } from './report/rule-report.ts';
 export type { HostState } from './report/rule-warning.ts';
@@ -138,6 +145,7 @@ export {
   type InspectionTerms,
   inspectLabels,
   LABEL_TERMS,
+  ONLY_LABELS,
   onlyLabels,
   rejectsDenied,
   sandboxLabels,
@@ -173,7 +181,7 @@ export { splitPortRule } from './requests/port-rule.ts';
 export { usedRequestKinds } from './requests/kinds.ts';
 export { filterContent, filterText } from './requests/filter-text.ts';
 export type { CompiledRule } from './resolve/compiled-policy.ts';
-export { differsBetween, RuleIndex, rulesNaming, rulesNamingAnswers } from './resolve/rule-index.ts';
+export { differsBetween, RuleIndex, rulesNaming } from './resolve/rule-index.ts';
 export {
   allowedProxyWarning,
   allowedProxyWarnings,
@@ -235,16 +243,16 @@ export {
   SPELLED,
 } from './requests/denials.ts';
 export { BODY_HEADER } from './requests/http.ts';
-export { addressDenials, nameDenials } from './resolve/decide-name.ts';
+export { findDenial, type LookupDenial } from './resolve/lookup-denial.ts';
 export { isServicePeer, servicePeer } from './resolve/service-peer.ts';
 export { PUBLIC_NAMES } from './resolve/dns-name.ts';
 export {
-  finalAddress,
   isOnInternet,
   isPublicAddress,
   PRIVATE_RANGES,
   selectorsAt,
   siteRanges,
+  externalTest,
 } from './resolve/public-address.ts';
 export type { DeniedName } from './rule.ts';
 export { fieldKey, IN_QUERY, secretBindings } from './secret-use.ts';

@@ -95,8 +95,8 @@ const parts: Sources = sketchOf<Sources>({
       ],
     },
     enforcement: {
-      labelsOfNamed: () => undefined,
-      namesOf: () => [],
+      labelsOfNamed: () => [],
+      named: { namesOf: () => [] },
       enforced: (id: number) => ({ ingress: id === 300, egress: false }),
       compiled: compile(rules),
       context: { mode: 'default', groupOf: () => 2 },

@@ -50,3 +50,4 @@ export { asciiName } from './ascii-name.ts';
 export { findReplacedFiles, replacedFilesWarning } from './replaced-files.ts';
 export { runProgram } from './run-program.ts';
 export { STORE_REFUSAL_FILE } from './store-refusal.ts';
+export { PrefixTable } from './prefix-table.ts';

@@ -4,7 +4,7 @@
  * CIDR that a rule names needs such a number, as a container does, and this file allocates them.
  */
 import { BugError, parseCidr } from '../core/index.ts';
-import { FIRST_CIDR_IDENTITY, type Identity, isCidrIdentity } from './identity.ts';
+import { FIRST_CIDR_IDENTITY, FIRST_NAMED_IDENTITY, type Identity } from './identity.ts';
 
 /** The identity of a CIDR in the policy. */
 export interface CidrIdentity extends Identity {
@@ -43,14 +43,6 @@ export class CidrIdentities {
     return id;
   }
 
-  /**
-   * Restores the number of a group, unless the group has one already. `id` must be one of the numbers that the
-   * constructor got as `used`, and no other group may get it.
-   */
-  restoreGroup(key: string, id: number): void {
-    if (!this.#groups.has(key)) this.#groups.set(key, id);
-  }
-
   /** Replaces the set of CIDRs and returns their identities. CIDRs that stay in the set keep their numbers. */
   replace(cidrs: Iterable<string>): CidrIdentity[] {
     const next = new Set([...cidrs].map((cidr) => parseCidr(cidr).text));
@@ -69,7 +61,7 @@ export class CidrIdentities {
 
   #allocate(): number {
     const id = this.#next++;
-    if (!isCidrIdentity(id)) throw new BugError('no CIDR identity is free');
+    if (id >= FIRST_NAMED_IDENTITY) throw new BugError('no CIDR identity is free');
     return id;
   }
 }

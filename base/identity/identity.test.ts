@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { CidrIdentities } from './cidr-identities.ts';
 import { isCidrIdentity, isEndpointIdentity, isMeshIdentity, meshIdentity } from './identity.ts';
 import { LabelFilter } from './label-filter.ts';
 import { parseLabel } from './label.ts';
@@ -17,14 +16,6 @@ test('a number belongs to containers of this cluster, to those of another one, t
   };
   for (const [kinds, ids] of Object.entries(numbers))
     for (const id of ids) assert.equal(kindsOf(id), kinds, String(id));
-});
-
-test('a group of addresses gets a number of an earlier run only if it has none', () => {
-  const ranges = new CidrIdentities([], [0x100_0005, 0x100_0006]);
-  const fresh = ranges.ofGroup('new');
-  ranges.restoreGroup('new', 0x100_0005);
-  ranges.restoreGroup('old', 0x100_0006);
-  assert.deepEqual([fresh, ranges.ofGroup('new'), ranges.ofGroup('old')], [0x100_0007, fresh, 0x100_0006]);
 });
 
 test('labels with rules are part of the identity, whatever the filter excludes', () => {

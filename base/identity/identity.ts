@@ -17,6 +17,9 @@ export const FIRST_ENDPOINT_IDENTITY = 256;
 export const LAST_ENDPOINT_IDENTITY = 65_535;
 /** Lowest number for CIDRs. Bit 24 marks identities that are valid on this host only. */
 export const FIRST_CIDR_IDENTITY = 0x100_0001;
+/** The upper half of the numbers for CIDRs stands for addresses in DNS answers. */
+export const FIRST_NAMED_IDENTITY = 0x180_0000;
+export const NAMED_IDENTITIES = 0x80_0000;
 
 /** The highest index of another cluster in a mesh. Indexes start at 1, and are stored from bit 25 of an identity upwards. */
 export const LAST_MESH_INDEX = 126;
@@ -30,6 +33,11 @@ export function isReserved(id: number): boolean {
 /** Whether the number is the identity of a CIDR. */
 export function isCidrIdentity(id: number): boolean {
   return id >= FIRST_CIDR_IDENTITY && id < 0x200_0000;
+}
+
+/** Whether the number is the identity of addresses in DNS answers. Those count as CIDRs too. */
+export function isNamedIdentity(id: number): boolean {
+  return id >= FIRST_NAMED_IDENTITY && isCidrIdentity(id);
 }
 
 /** Whether the number is the identity of containers, of this cluster or of another one. */

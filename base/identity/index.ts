@@ -13,12 +13,15 @@
 export { type CidrIdentity, CidrIdentities } from './cidr-identities.ts';
 export {
   FIRST_ENDPOINT_IDENTITY,
+  FIRST_NAMED_IDENTITY,
   type Identity,
   isCidrIdentity,
   isEndpointIdentity,
   isMeshIdentity,
+  isNamedIdentity,
   LAST_MESH_INDEX,
   meshIdentity,
+  NAMED_IDENTITIES,
 } from './identity.ts';
 export {
   type IdentityRecords,

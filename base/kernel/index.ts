@@ -108,9 +108,12 @@ export { VerifierError } from './ebpf/object.ts';
 export { isPeerInContainer } from './host/peer-container.ts';
 export { tuneAllocator, releaseFreePages, reusingMemory } from './host/allocator.ts';
 export { keepAlive } from './host/keep-alive.ts';
-export { detachListener } from './host/detached-listener.ts';
+export { detachListener, duplicate } from './host/detached-listener.ts';
 export { peerCredentials, socketDescriptor } from './host/peer-credentials.ts';
 
 export { readCommandLine } from './host/command-line.ts';
 export { processBirth } from './host/process-birth.ts';
 export { watchProcessEnd } from './host/process-end.ts';
+export { confine } from './host/confine.ts';
+export { DescriptorSocket } from './host/descriptor-socket.ts';
+export { mapId } from './ebpf/program-pins.ts';

@@ -26,9 +26,11 @@ import { type ProcessRecord, writeRecord } from './process-record.ts';
 /**
  * User and group of each kind of process. Debian and systemd give these numbers to no account. The proxies must not
  * control the connector, which is in the host's network namespace, and the checker must not read their keys. The web
- * page's server has the next lower number (features/page/server-process.ts).
+ * page's server has the number 65,524 (features/page/server-process.ts).
  */
-export const USERS = { proxy: 65_527, connector: 65_526, checker: 65_525 };
+export const USERS = { proxy: 65_527, connector: 65_526, checker: 65_525, resolver: 65_523 };
+/** The proxies use the addresses of clients and servers as their own. The resolver also enters network namespaces. */
+const CAPABILITIES = { [USERS.proxy]: '-all,+net_raw', [USERS.resolver]: '-all,+net_raw,+sys_admin' };
 /** The host's root cgroup, as the managed plugin sees it. It exists only with cgroup v2. */
 const HOST_CGROUP = '/host/cgroup/cgroup.procs';
 const OUTPUT_FILE = 'output.log';
@@ -53,8 +55,7 @@ export interface SpawnOptions {
   /** Opens the descriptors that a new process gets after `shared`. They are closed when it has started. */
   inherit?: () => number[];
   /**
-   * The user of the process. Default: `proxy`, which has CAP_NET_RAW to use the addresses of clients and servers as its
-   * own. The others have no capability.
+   * The user of the process. Default: `proxy`.
    */
   user?: keyof typeof USERS;
   /** The signal that makes the proxy close its listeners at once, and end after the requests in progress. */
@@ -126,11 +127,11 @@ export function outputIn(folder: string): string {
 }
 
 /**
- * Returns the arguments with which setpriv changes to this user and drops all capabilities, except a proxy's
- * CAP_NET_RAW.
+ * Returns the arguments with which setpriv changes to this user and drops all capabilities that it does
+ * not need.
  */
 function setprivArguments(id: number): string[] {
-  const capabilities = id === USERS.proxy ? '-all,+net_raw' : '-all';
+  const capabilities = CAPABILITIES[id] ?? '-all';
   return [
     ...[`--reuid=${id}`, `--regid=${id}`, '--clear-groups', '--no-new-privs'],
     ...['--inh-caps', '--ambient-caps', '--bounding-set'].map((set) => `${set}=${capabilities}`),

@@ -172,11 +172,12 @@ static __always_inline int container_dns(struct __sk_buff *skb, struct context *
 	is_required = is_required || proxy_is_required(context) || (proxy_filters(context) && proxy_may_be_query(skb));
 	reason = is_required || is_for_gateway ? proxy_require(skb) : PROXY_SERVER;
 	/*
-	 * If the agent is optional and does not take the query, send it on: the host may run a DNS server of its own.
+	 * If the resolver is optional and does not take the query, send it on: the host may run a DNS server of its own.
 	 */
-	if (!is_required && reason != PROXY_AGENT)
+	if (!is_required && reason != PROXY_RESOLVER)
 		reason = PROXY_SERVER;
-	if (reason == PROXY_AGENT || (!reason && is_dns_stream(&context->packet) && proxy_takes(skb, &context->packet)))
+	if (reason == PROXY_RESOLVER ||
+	    (!reason && is_dns_stream(&context->packet) && proxy_takes(skb, &context->packet)))
 		return proxy_deliver(skb, context);
 	return reason ? reason : DNS_NOT_ANSWERED;
 }

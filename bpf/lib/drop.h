@@ -48,8 +48,8 @@ enum drop_reason {
 	 * NO_DNS_PROXY: DNS rules need the agent
 	 *
 	 * The container has [rules on DNS names](dns.md), or the host has [blocked domains](block.md#domains), so DNS
-	 * queries must pass the agent. The query was dropped because the agent is not running, or because the query is
-	 * fragmented. The container can still connect to the addresses that it has resolved before.
+	 * queries must pass weir's [resolver](dns.md#the-resolver). The query was dropped because it is fragmented, or
+	 * because the resolver has ended and no agent has started another one yet. The container can still connect to the addresses that it has resolved before.
 	 */
 	DROP_NO_DNS_PROXY = 221,
 	/*

@@ -24,7 +24,7 @@ import { amendConnection, selectAffinity } from './former-connections.ts';
  * The maps that the constructor copies, before the agent restores its own state. The new agent needs their entries
  * until it has done so. docs/reference/maps.md describes each map.
  *
- * The agent could rebuild weir_ipcache, but only this map has the identity numbers of address ranges and DNS names.
+ * The agent could rebuild weir_ipcache, but only this map has the identity numbers of address ranges.
  * weir_request and weir_ct contain these numbers. With other ones, connections would get the L7 rules of other servers.
  */
 const STATE = [
@@ -42,6 +42,8 @@ const STATE = [
   'weir_health',
   'weir_metrics',
   'weir_ipcache',
+  'weir_named',
+  'weir_proxy',
   'weir_request',
   'weir_released',
   'weir_passthrough',

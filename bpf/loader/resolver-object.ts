@@ -17,13 +17,14 @@ import { RESOLVER_ELF } from '../object-files.ts';
  * maps stay the same. Throws KernelError.
  */
 export function loadResolver(
-  { answers, config, metrics, unanswered }: Maps,
+  { answers, config, metrics, name, unanswered }: Maps,
   programPins?: string,
 ): BpfObject {
   const sharedMaps = {
     weir_answers: answers,
     weir_config: config.map,
     weir_metrics: metrics.map,
+    weir_name: name.map,
     weir_unanswered: unanswered,
   };
   return BpfObject.load(readFileSync(RESOLVER_ELF), {

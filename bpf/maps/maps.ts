@@ -6,7 +6,7 @@
  */
 import { addressBytes, addressFromBytes } from '../../base/core/index.ts';
 import { possibleCpus } from '../../base/kernel/index.ts';
-import type { BpfObject } from '../../base/kernel/index.ts';
+import type { BpfMap, BpfObject } from '../../base/kernel/index.ts';
 import { TypedMap } from './typed-map.ts';
 import type { Codec } from './typed-map.ts';
 import * as layout from '../layout.gen.ts';
@@ -42,7 +42,7 @@ export const MAPS = [
   ],
   'weir_passthrough',
   ...['weir_request', 'weir_released', 'weir_former', 'weir_slot', 'weir_process', 'weir_answers'],
-  ...['weir_claim', 'weir_holder', 'weir_checksum'],
+  ...['weir_named', 'weir_claim', 'weir_holder', 'weir_checksum'],
   ...['weir_bridges', 'weir_bridged', 'weir_port', 'weir_published', 'weir_broadcast'],
   ...['weir_traffic', 'weir_turn', 'weir_edge_share'],
 ] as const;
@@ -53,6 +53,7 @@ export const SIZABLE = [
   'nat',
   'policy',
   'ipcache',
+  'named',
   'endpoint',
   'device',
   'service',
@@ -93,6 +94,8 @@ function decodeMetric(bytes: Buffer): layout.Metric {
 const address: Codec<string> = codec(16, addressBytes, addressFromBytes);
 const ipcacheKey = codec(layout.ipcacheKeySize, layout.encodeIpcacheKey, layout.decodeIpcacheKey);
 const subnetOptions = codec(layout.subnetOptionsSize, layout.encodeSubnetOptions, layout.decodeSubnetOptions);
+const namedKey = codec(layout.namedKeySize, layout.encodeNamedKey, layout.decodeNamedKey);
+const namedEntry = codec(layout.namedEntrySize, layout.encodeNamedEntry, layout.decodeNamedEntry);
 const policyKey = codec(layout.policyKeySize, layout.encodePolicyKey, layout.decodePolicyKey);
 const policyEntry = codec(layout.policyEntrySize, layout.encodePolicyEntry, layout.decodePolicyEntry);
 const requestEntry = codec(layout.requestEntrySize, layout.encodeRequestEntry, layout.decodeRequestEntry);
@@ -118,6 +121,13 @@ const claimKey = codec(layout.claimKeySize, layout.encodeClaimKey, layout.decode
 const claim = codec(layout.claimSize, layout.encodeClaim, layout.decodeClaim);
 const wireguard = codec(layout.wireguardSize, layout.encodeWireguard, layout.decodeWireguard);
 const fragmentKey = codec(layout.fragmentKeySize, layout.encodeFragmentKey, layout.decodeFragmentKey);
+const config = codec(layout.configSize, layout.encodeConfig, layout.decodeConfig);
+const device = codec(layout.deviceSize, layout.encodeDevice, layout.decodeDevice);
+const sourceKey = codec(layout.sourceKeySize, layout.encodeSourceKey, layout.decodeSourceKey);
+const node = codec(layout.nodeSize, layout.encodeNode, layout.decodeNode);
+const health = codec(layout.healthSize, layout.encodeHealth, layout.decodeHealth);
+const proxy = codec(layout.proxySize, layout.encodeProxy, layout.decodeProxy);
+const uplink = codec(layout.uplinkSize, layout.encodeUplink, layout.decodeUplink);
 const fragmentEntry = codec(layout.fragmentEntrySize, layout.encodeFragmentEntry, layout.decodeFragmentEntry);
 
 /** Returns zeros for all CPUs, whatever value is written: the agent can only reset a counter. */
@@ -129,14 +139,13 @@ function encodeMetric(): Buffer {
 export function openMaps(object: Pick<BpfObject, 'map'>) {
   const typed = <K, V>(name: (typeof MAPS)[number], ...rest: [Codec<K>, Codec<V>, (() => void)?]) =>
     new TypedMap(object.map(name), ...rest);
-  const l = layout;
   const epoch = typed('weir_epoch', number32, number32);
   // The programs cache the results of lookups in each connection's entry, together with the "epoch", a counter. A write
   // to a map with `startEpoch` increases the counter, so that the programs discard these results and look up again.
   const startEpoch = (): void => epoch.set(0, ((epoch.get(0) ?? 0) + 1) >>> 0);
   return {
-    config: typed('weir_config', number32, codec(l.configSize, l.encodeConfig, l.decodeConfig)),
-    device: typed('weir_device', number32, codec(l.deviceSize, l.encodeDevice, l.decodeDevice), startEpoch),
+    config: typed('weir_config', number32, config),
+    device: typed('weir_device', number32, device, startEpoch),
     endpoint: typed('weir_endpoint', address, endpoint, startEpoch),
     bridges: typed('weir_bridges', number32, bridges),
     bridged: typed('weir_bridged', address, endpoint, startEpoch),
@@ -147,6 +156,7 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
     holder: typed('weir_holder', address, number32),
     checksum: typed('weir_checksum', number32, number32),
     ipcache: typed('weir_ipcache', ipcacheKey, ipcacheEntry, startEpoch),
+    named: typed('weir_named', namedKey, namedEntry, startEpoch),
     policy: typed('weir_policy', policyKey, policyEntry),
     request: typed('weir_request', policyKey, requestEntry),
     passthrough: typed('weir_passthrough', number32, number32),
@@ -159,7 +169,7 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
     ctSize: typed('weir_ct_size', number32, number32),
     fragment: typed('weir_fragment', fragmentKey, fragmentEntry),
     service: typed('weir_service', serviceKey, service, startEpoch),
-    source: typed('weir_source', codec(l.sourceKeySize, l.encodeSourceKey, l.decodeSourceKey), address),
+    source: typed('weir_source', sourceKey, address),
     frontend: typed('weir_frontend', serviceKey, service),
     backend: typed('weir_backend', backendKey, backend),
     subnet: typed('weir_subnet', ipcacheKey, subnetOptions),
@@ -169,18 +179,22 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
     balance: typed('weir_balance', natKey, natEntry),
     affinity: typed('weir_affinity', natKey, natEntry),
     name: typed('weir_name', nameKey, nameEntry),
-    node: typed('weir_node', address, codec(l.nodeSize, l.encodeNode, l.decodeNode), startEpoch),
+    node: typed('weir_node', address, node, startEpoch),
     nodeMac: typed('weir_node_mac', nodeMac, address, startEpoch),
-    health: typed('weir_health', number32, codec(l.healthSize, l.encodeHealth, l.decodeHealth)),
+    health: typed('weir_health', number32, health),
     probes: object.map('weir_probes'),
     meshProbes: object.map('weir_mesh_probe'),
     nodeKey: typed('weir_node_key', number32, address),
     wireguard: typed('weir_wireguard', address, wireguard),
-    proxy: typed('weir_proxy', number32, codec(l.proxySize, l.encodeProxy, l.decodeProxy)),
+    proxy: typed('weir_proxy', number32, proxy),
     direct: typed('weir_direct', clientPort, number32),
     query: typed('weir_query', clientPort, address),
-    uplink: typed('weir_uplink', number32, codec(l.uplinkSize, l.encodeUplink, l.decodeUplink)),
-    metrics: typed('weir_metrics', number32, codec<layout.Metric>(l.metricSize, encodeMetric, decodeMetric)),
+    uplink: typed('weir_uplink', number32, uplink),
+    metrics: typed(
+      'weir_metrics',
+      number32,
+      codec<layout.Metric>(layout.metricSize, encodeMetric, decodeMetric),
+    ),
     traffic: object.map('weir_traffic'),
     turn: typed('weir_turn', number32, number32),
     events: object.map('weir_events'),
@@ -188,5 +202,38 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
     answers: object.map('weir_answers'),
   };
 }
+
+/** Returns the maps of the programs on the loopback devices of containers (lib/dns/siblings.h). */
+export function openSiblingMaps(object: Pick<BpfObject, 'map'>) {
+  const client = codec(layout.siblingClientSize, layout.encodeSiblingClient, layout.decodeSiblingClient);
+  return {
+    names: new TypedMap(object.map('weir_sibling'), nameKey, number32),
+    clients: new TypedMap(object.map('weir_sibling_of'), number32, client),
+  };
+}
+
+export type SiblingMaps = ReturnType<typeof openSiblingMaps>;
+
+/** The maps that the resolver process gets from the agent. */
+export const RESOLVER_MAPS = [
+  'weir_named',
+  'weir_name',
+  'weir_direct',
+  'weir_query',
+  'weir_unanswered',
+] as const;
+
+/** Returns those maps. A write to `named` starts no epoch: the resolver only adds to what an address may be used for. */
+export function openResolverMaps(map: (name: (typeof RESOLVER_MAPS)[number]) => BpfMap) {
+  return {
+    named: new TypedMap(map('weir_named'), namedKey, namedEntry),
+    name: new TypedMap(map('weir_name'), nameKey, nameEntry),
+    direct: new TypedMap(map('weir_direct'), clientPort, number32),
+    query: new TypedMap(map('weir_query'), clientPort, address),
+    unanswered: map('weir_unanswered'),
+  };
+}
+
+export type ResolverMaps = ReturnType<typeof openResolverMaps>;
 
 export type Maps = ReturnType<typeof openMaps>;

@@ -28,6 +28,8 @@ export interface ReconcilerOptions {
   onConnect?: () => void;
   /** Called for each event about a container. */
   onContainerEvent?: (event: DockerEvent) => void;
+  /** Called for each event about a network. */
+  onNetworkEvent?: () => void;
   /** Whether a container has policy rules in its labels and uses `--network container:NAME`. Default: none does. */
   isGuest?: (containerId: string) => boolean;
   /** Whether a container is on a bridge on which rules hold. It may start before it has an endpoint. Default: none is. */
@@ -245,7 +247,8 @@ export class Reconciler {
   }
 
   async #handleNetwork({ action, id, attributes }: DockerEvent): Promise<void> {
-    const { networks, endpoints } = this.#options;
+    const { networks, endpoints, onNetworkEvent } = this.#options;
+    onNetworkEvent?.();
     if (networks.find(id) === undefined) await this.#handleOtherDriver(action, attributes);
     else if (action === 'create') await endpoints.setNetworkName(id, attributes['name'] ?? '');
     else {

@@ -200,9 +200,9 @@ test('a container keeps the DNS servers from its start', (context) => {
 test('knows the DNS names that Docker resolves for a container', (context) => {
   const folder = docker(context);
   const app = { NetworkID: 'n-app', Aliases: ['Mock.example'], IPAddress: '10.1.2.3' };
-  folder.container('web', { networks: { app } });
+  folder.container('web', { networks: { app }, isRunning: true });
   folder.container('db', { networks: { app: { NetworkID: 'n-app' } } });
-  folder.container('far', { networks: { other: { NetworkID: 'n-other' } } });
+  folder.container('far', { isRunning: true, networks: { other: { NetworkID: 'n-other' } } });
   const files = filesIn(() => folder);
   for (const name of ['web', 'web.app', 'mock.example', '3.2.1.10.in-addr.arpa'])
     assert.equal(files.resolves(idOf('db'), name), true, name);
@@ -211,12 +211,29 @@ test('knows the DNS names that Docker resolves for a container', (context) => {
   assert.equal(files.resolves(idOf('far'), 'web'), false, 'on another network');
   folder.container('starting', { networks: { app: { NetworkID: '' } } });
   assert.equal(files.resolves(idOf('starting'), 'web'), true, 'before Docker has stored its network');
-  assert.equal(files.resolves(idOf('db'), 'starting'), true, 'the name of such a container');
   folder.container('short', { networks: { 'n-ap': { NetworkID: '' } } });
   assert.equal(files.resolves(idOf('short'), 'web'), true, 'with the start of its ID');
   folder.container('task', { networks: { wide: { NetworkID: 'x7'.padEnd(25, 'k') } } });
   const known = ['db', 'task', 'unknown'].map((name) => files.knowsAllNames(idOf(name)));
   assert.deepEqual(known, [true, false, false]);
+});
+
+test('Docker resolves no name of a container that is stopped or only created, unless it has an endpoint', (context) => {
+  const folder = docker(context);
+  const Links = ['old:linked', 'web:www'];
+  folder.container('web', { networks: { app: { NetworkID: 'n-app', Links } }, isRunning: true });
+  folder.container('old', { networks: { app: { NetworkID: 'n-app', Aliases: ['pay.example'] } } });
+  folder.container('new', { networks: { app: { NetworkID: '' } } });
+  const files = filesIn(() => folder);
+  const namesWith = (...attached: string[]): string[] => {
+    const { networks, links } = files.siblingsOf(idOf('web'), new Set(attached.map(idOf)));
+    return [...networks.get('n-app')!, ...links].filter((name) => !name.endsWith('.app'));
+  };
+  assert.deepEqual(namesWith('web'), ['web', 'www']);
+  assert.deepEqual(namesWith('new'), ['web', 'new', 'www']);
+  assert.deepEqual(namesWith('old'), ['web', 'old', 'pay.example', 'linked', 'www']);
+  const known = ['www', 'old', 'pay.example', 'linked'].map((name) => files.resolves(idOf('web'), name));
+  assert.deepEqual(known, [true, false, false, false]);
 });
 
 test('the private names of a container are those of --link and --add-host', (context) => {

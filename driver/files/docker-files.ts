@@ -9,7 +9,7 @@
  */
 import { closeSync, existsSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { HostError, monotonicClock } from '../../base/core/index.ts';
+import { HostError, Listeners, monotonicClock } from '../../base/core/index.ts';
 import type { Container, PrivateNames, WantedPort } from '../../network/endpoint/index.ts';
 import { isPolicyKey, type ProxyVariable } from '../../policy/index.ts';
 import { NO_NETWORKS } from '../client/docker-client.ts';
@@ -26,7 +26,7 @@ import {
 import { ContainerList } from './container-list.ts';
 import { DnsServers } from './dns-servers.ts';
 import type { DockerFolder, DockerFolderSource } from './docker-folder.ts';
-import { DockerNames } from './docker-names.ts';
+import { DockerNames, type SiblingNames } from './docker-names.ts';
 import { hasSandboxes, readSandbox } from './sandbox-record.ts';
 
 export interface DockerFilesOptions {
@@ -39,7 +39,11 @@ const ACCESS = 'run the agent as root with CAP_SYS_PTRACE, in the network and pr
 const FORMAT = 'this version of Docker may use another format: please report it';
 const DENIED = new Set(['EACCES', 'EPERM']);
 
+const NO_SIBLINGS: SiblingNames = { networks: new Map(), links: [] };
+
 export class DockerFiles {
+  /** Called when the names of containers may have changed. */
+  readonly onChange = new Listeners();
   readonly #options: DockerFilesOptions;
   readonly #containers = new ContainerList();
   readonly #names = new DockerNames(() => monotonicClock.now());
@@ -100,6 +104,22 @@ export class DockerFiles {
     } catch {
       return false;
     }
+  }
+
+  /** Returns all names for which `resolves` holds, and those of the containers in `attached`; none if that is not known. */
+  siblingsOf(containerId: string, attached: ReadonlySet<string>): SiblingNames {
+    const folder = this.#options.folder()?.path;
+    try {
+      return folder === undefined ? NO_SIBLINGS : this.#names.of(folder, containerId, attached);
+    } catch {
+      return NO_SIBLINGS;
+    }
+  }
+
+  /** Call it when Docker reports a change of a container, which may have changed its names. */
+  noteChange(): void {
+    this.#names.expire();
+    this.onChange.emit();
   }
 
   /** Returns whether `resolves` knows all names that Docker has for a container. */

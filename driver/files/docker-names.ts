@@ -1,6 +1,6 @@
 /**
  * When weir handles a container's DNS query (features/names), it must know whether Docker's built-in resolver answers
- * that name itself, or forwards it to an outside server. Docker answers for the containers on the client's networks:
+ * that name itself, or forwards it to an outside server. Docker answers for the running containers on the client's networks:
  * their names, aliases, links and reverse names. This file computes that set from Docker's files, and caches it
  * briefly. Callers use it through `DockerFiles`.
  */
@@ -13,14 +13,33 @@ const MAX_AGE_MS = 100;
 /** Matches the ID of a swarm network. Other networks have 64 hexadecimal digits. */
 const SWARM_NETWORK_ID = /^[0-9a-z]{25}$/;
 
+export interface SiblingNames {
+  /** The names on each of the container's networks, by the network's ID. */
+  networks: ReadonlyMap<string, ReadonlySet<string>>;
+  /** The names from its own `--link`. */
+  links: readonly string[];
+}
+
+/** The names of some containers. */
+interface LiveNames {
+  /** By the ID of a network. */
+  byNetwork: Map<string, Set<string>>;
+  /** The names by which links refer to them. */
+  containers: Set<string>;
+}
+
 export class DockerNames {
   readonly #containers = new ContainerList();
   readonly #now: () => number;
   #readAt = -Infinity;
-  /** Network IDs by container ID, and names by network ID. */
+  /** Network IDs by container ID. */
   #networks = new Map<string, string[]>();
-  #names = new Map<string, Set<string>>();
+  #running = this.#namesOf([]);
+  /** The names of the running containers together with those that start, by the IDs of the latter. */
+  #withStarting: { ids: string; names: LiveNames } | undefined;
+  #stopped: ContainerFile[] = [];
   #files: ContainerFile[] = [];
+  #byId = new Map<string, ContainerFile>();
 
   constructor(now: () => number) {
     this.#now = now;
@@ -29,9 +48,31 @@ export class DockerNames {
   /** Whether Docker resolves a name, in lower case, for a container. `folder` is Docker's data folder. */
   has(folder: string, containerId: string, name: string): boolean {
     const networks = this.#readNetworks(folder, containerId) ?? [];
-    if (networks.some((network) => this.#names.get(network)?.has(name) === true)) return true;
-    const clientFile = this.#files.find(({ id }) => id === containerId);
-    return clientFile !== undefined && linkTargets(clientFile, name).length > 0;
+    if (networks.some((network) => this.#running.byNetwork.get(network)?.has(name) === true)) return true;
+    const clientFile = this.#byId.get(containerId);
+    return (
+      clientFile !== undefined &&
+      linkTargets(clientFile, name).some((target) => this.#running.containers.has(target))
+    );
+  }
+
+  /**
+   * Returns the names that Docker resolves for a container. `attached` has the IDs of containers that count as running
+   * although their files do not say so yet. A set stays the same object while nothing changes.
+   */
+  of(folder: string, containerId: string, attached: ReadonlySet<string>): SiblingNames {
+    const ids = this.#readNetworks(folder, containerId) ?? [];
+    const { byNetwork, containers } = this.#live(attached);
+    const links = [...(this.#byId.get(containerId)?.networks.values() ?? [])].flatMap((each) => each.links);
+    return {
+      networks: new Map(ids.map((id) => [id, byNetwork.get(id) ?? new Set()])),
+      links: links.flatMap(({ alias, target }) => (containers.has(target) ? alias.toLowerCase() : [])),
+    };
+  }
+
+  /** Makes the next call read the files. */
+  expire(): void {
+    this.#readAt = -Infinity;
   }
 
   /** Whether the files have all names that Docker resolves for a container. They lack a swarm's services and remote tasks. */
@@ -48,7 +89,7 @@ export class DockerNames {
     containerId: string,
     { name, network }: { name: string; network: string },
   ): boolean {
-    const find = (): ContainerFile | undefined => this.#files.find(({ id }) => id === containerId);
+    const find = (): ContainerFile | undefined => this.#byId.get(containerId);
     if (this.#now() - this.#readAt > MAX_AGE_MS || find() === undefined) this.#read(folder);
     const clientFile = find();
     if (clientFile === undefined) return false;
@@ -70,8 +111,11 @@ export class DockerNames {
 
   #read(folder: string): void {
     const files = this.#containers.read(folder);
-    this.#files = files;
     this.#readAt = this.#now();
+    if (files.length === this.#files.length && files.every((file) => this.#byId.get(file.id) === file))
+      return;
+    this.#files = files;
+    this.#byId = new Map(files.map((file) => [file.id, file]));
     // a container starts shortly before its file has the IDs of its networks; until then, the file has what the user
     // wrote
     const all = files.flatMap(({ networks }) => [...networks]);
@@ -81,19 +125,40 @@ export class DockerNames {
     this.#networks = new Map(
       files.map(({ id, networks }) => [id, [...networks].map(([name, to]) => findId(name, to.id))]),
     );
-    this.#names = new Map();
-    for (const file of files) this.#add(file, findId);
+    this.#running = this.#namesOf(files.filter(({ isRunning }) => isRunning));
+    this.#stopped = files.filter(({ isRunning }) => !isRunning);
+    this.#withStarting = undefined;
   }
 
-  /** Adds a container's names to each of its networks: NAME and NAME.NETWORK, also for aliases, and its reverse names. */
-  #add({ name: container, networks }: ContainerFile, findId: (name: string, stored: string) => string): void {
-    for (const [network, { id: stored, aliases, current }] of networks) {
-      const id = findId(network, stored);
-      const names = this.#names.get(id) ?? new Set();
-      this.#names.set(id, names);
-      for (const name of withNetworkSuffix([container, ...aliases], network)) names.add(name);
-      for (const address of current) names.add(reverseName(address));
+  #live(attached: ReadonlySet<string>): LiveNames {
+    const starting = this.#stopped.filter(({ id }) => attached.has(id));
+    if (starting.length === 0) return this.#running;
+    const ids = starting.map(({ id }) => id).join();
+    if (this.#withStarting?.ids !== ids) {
+      const files = [...this.#files.filter(({ isRunning }) => isRunning), ...starting];
+      this.#withStarting = { ids, names: this.#namesOf(files) };
     }
+    return this.#withStarting.names;
+  }
+
+  /** Lists the names of containers on each of their networks: NAME and NAME.NETWORK, also for aliases, and reverse names. */
+  #namesOf(files: readonly ContainerFile[]): LiveNames {
+    const byNetwork: LiveNames['byNetwork'] = new Map();
+    for (const { id: containerId, name: container, networks } of files) {
+      for (const [at, [network, { aliases, current }]] of [...networks].entries()) {
+        const id = this.#networks.get(containerId)![at]!;
+        const names = byNetwork.get(id) ?? new Set();
+        byNetwork.set(id, names);
+        for (const name of withNetworkSuffix([container, ...aliases], network)) names.add(name);
+        for (const address of current) names.add(reverseName(address));
+      }
+    }
+    const targetsOf = ({ id, name, networks }: ContainerFile): string[] => [
+      id,
+      name,
+      ...[...networks.values()].flatMap(({ aliases }) => aliases),
+    ];
+    return { byNetwork, containers: new Set(files.flatMap(targetsOf)) };
   }
 }
 

@@ -32,6 +32,9 @@ import { checkDockerFiles } from '../files/docker-files-check.ts';
 import { dockerAddressesSubsystem, dockerLabelsSubsystem, dockerSubsystem } from './client.ts';
 import { dockerPluginSubsystem } from './sockets.ts';
 
+/** The events of a container after which Docker's DNS server can have other names. */
+const NAMING = new Set(['create', 'start', 'die', 'rename', 'destroy']);
+
 /**
  * Gives weir's services (load balancers) what Docker knows: the states of their containers, and the virtual addresses
  * of a swarm.
@@ -99,11 +102,14 @@ export const dockerEventsSubsystem = defineSubsystem({
       endpoints,
       isBridged: (id) => inputs.extensions.isBridged.value?.(id) === true,
       onConnect: () => {
+        files.noteChange();
         states.handleConnect();
         labels.handleConnect();
         guests.handleConnect();
       },
+      onNetworkEvent: () => files.noteChange(),
       onContainerEvent: (event) => {
+        if (NAMING.has(event.action)) files.noteChange();
         void guests.handleEvent(event);
         states.handleEvent(event);
         claimants.handleEvent(event);

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { findBlocker } from '../names/index.ts';
 import { AllLists } from './all-lists.ts';
 import { DomainLists } from './domains/domain-lists.ts';
 import { scratchFolder, startHost } from './host.test-support.ts';
@@ -33,7 +34,7 @@ test('an exception for an alias lifts the entries of its target, as one for the 
   await all.add('a', ['ads.test', '@@||mine.test^']);
   await all.add('manual', ['own.test']);
   const lists = (alias: string) =>
-    ['ads.test', 'own.test', 'free.test'].map((name) => domains.blocker(name, alias)?.list);
+    ['ads.test', 'own.test', 'free.test'].map((name) => findBlocker(domains.sets, name, alias)?.list);
   assert.deepEqual(lists('cdn.ads.test'), ['a', 'manual', undefined]);
   assert.deepEqual(lists('www.mine.test'), [undefined, 'manual', undefined]);
 });

@@ -1,6 +1,6 @@
 /**
  * The operations of `weir block` on lists that have addresses, domains or both. The kernel enforces addresses
- * (block-lists.ts), and the agent's DNS servers enforce domains (domains/), so this file splits each change and joins
+ * (block-lists.ts), and the resolver enforces domains (domains/), so this file splits each change and joins
  * the results. It changes the addresses after all checks of the domains, so that a refusal changes neither.
  */
 import type { api } from '../../base/core/index.ts';
@@ -11,15 +11,22 @@ import {
   requireReadable,
   shortened,
 } from './block-lists.ts';
+import {
+  DomainCollector,
+  type DomainEntry,
+  DomainSet,
+  EXACT,
+  EXCEPTION,
+  EXEMPT,
+  NEVER,
+} from '../names/index.ts';
 import type { DomainLists } from './domains/domain-lists.ts';
 import { DomainReader } from './domains/domain-reader.ts';
-import { DomainCollector, DomainSet, NEVER } from './domains/domain-set.ts';
-import { type DomainEntry, EXACT, EXCEPTION, tryDomainEntry, tryName } from './domains/entry.ts';
+import { tryDomainEntry, tryName } from './domains/entry.ts';
 import { invalidList } from './parse/entry.ts';
 import type { ListSource } from './parse/list.ts';
 import { dropsAll, scopeText } from './scope-text.ts';
 import { withDomainStatus } from './status.ts';
-import { EXEMPT } from './stored-lists.ts';
 
 type Edit = (former: DomainSet) => Promise<DomainSet>;
 

@@ -10,6 +10,7 @@
  */
 import { type api, Disposables, UserError } from '../../base/core/index.ts';
 import { lockoutError, sessionConnections, type SshConnection } from '../../base/kernel/index.ts';
+import { EXEMPT } from '../names/index.ts';
 import { bootSeconds, expiryField, untilAfter } from './boot-time.ts';
 import { Entries, MAX_ENTRIES, tooMany } from './entries.ts';
 import { type Exemptions, type Needed, publicPart } from './exemptions.ts';
@@ -23,7 +24,7 @@ import { type Prefix, prefixText, tryAddressPrefix } from './prefix.ts';
 import { type Contact, parseScope, prevents } from './scope.ts';
 import { dropsAll, type Scope, scopeText } from './scope-text.ts';
 import { blockStatus, exemptionWarnings } from './status.ts';
-import { EXEMPT, NO_LIST, unsavedWarning } from './stored-lists.ts';
+import { NO_LIST, unsavedWarning } from './stored-lists.ts';
 
 /** The list of CrowdSec's bans. Only the bouncer changes it. */
 export const CROWDSEC_LIST = 'crowdsec';

@@ -44,7 +44,6 @@ const ENTRIES = 'addresses, CIDRs, ranges as FIRST-LAST, or domains with their s
 const DOMAIN_NOTE = `Containers on this host's weir networks cannot resolve blocked domains, nor can those on Docker's bridges
 while \`weir bridges\` is on. This does not stop DNS over HTTPS or TLS, a proxy,
 or connections to an address that a container already knows.
-While the agent is stopped, the DNS lookups of all these containers wait for it.
 `;
 
 interface Options extends OutputOptions {

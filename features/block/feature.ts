@@ -71,21 +71,18 @@ export const storedListsSubsystem = defineSubsystem({
   },
 });
 
-/** Reads the blocked domains, and has the agent's DNS servers refuse them from their first query on. */
+/** Reads the blocked domains, and has the resolver refuse them from its first query on. */
 export const domainsSubsystem = defineSubsystem({
   name: 'blocked domains',
   needs: [storedListsSubsystem, dnsSubsystem],
   open: async ({ storedLists, blockedNames, supervisor }): Promise<Subsystem & { domains: DomainLists }> => {
     const domains = await DomainLists.open(storedLists.folder);
     let expiry: Task | undefined;
-    const enforce = (): void => {
-      blockedNames.use(
-        domains.lists().size > 0 ? (name, alias) => domains.blocker(name, alias)?.list : undefined,
-      );
+    domains.onChange.add(() => {
       expiry?.wake();
-    };
-    domains.onChange.add(enforce);
-    enforce();
+      return blockedNames.use(domains.sets);
+    });
+    await blockedNames.use(domains.sets);
     return {
       domains,
       comparisons: [domains.comparison()],

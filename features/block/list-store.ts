@@ -29,6 +29,7 @@ import {
   type Task,
   UserError,
 } from '../../base/core/index.ts';
+import { EXEMPT } from '../names/index.ts';
 import { bootSeconds, readBootTime } from './boot-time.ts';
 import type { Dropper, Surroundings } from './dropper/dropper.ts';
 import type { Groups } from './dropper/entry-map.ts';
@@ -38,7 +39,7 @@ import { uniteInTurns } from './in-turns.ts';
 import type { List } from './list-files.ts';
 import { saveSurroundings, surroundingsFile } from './saved-surroundings.ts';
 import { groupNumber, scopeRules } from './scope.ts';
-import { EXEMPT, NO_LIST, type StoredLists } from './stored-lists.ts';
+import { NO_LIST, type StoredLists } from './stored-lists.ts';
 
 /**
  * @limit block lists | lists on a host, including those made with `--set` | A further list is not created

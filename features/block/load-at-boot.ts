@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { HostError } from '../../base/core/index.ts';
 import { BpfMap, hasFeature, lockFolder, requireBpffs } from '../../base/kernel/index.ts';
 import { ConfigFlag, configOffset } from '../../bpf/index.ts';
-
+import { liftResolverDomains } from '../names/index.ts';
 import { Dropper } from './dropper/dropper.ts';
 
 import { BLOCK_FOLDER } from './list-files.ts';
@@ -64,14 +64,15 @@ export async function loadAtBoot({ stateDir, bpffs }: Folders): Promise<string[]
  * Takes the lists out of the kernel, and keeps their files. It is the feature's clean-up, and resolves to a message for
  * the user if any list was in force.
  */
-export async function liftLists({ bpffs }: Pick<Folders, 'bpffs'>): Promise<string[]> {
+export async function liftLists({ bpffs, runDir }: { bpffs: string; runDir: string }): Promise<string[]> {
+  liftResolverDomains(runDir);
   const lines = liftDomains(bpffs) ? ['blocked domains lifted: containers can resolve them'] : [];
   if (!existsSync(join(bpffs, 'weir', 'block'))) return lines;
   await dropperWithoutAgent(bpffs).remove();
   return [...lines, 'block lists lifted: their addresses can reach this host'];
 }
 
-/** Lets the queries of containers without DNS rules pass without an agent. Returns whether they had to wait for one. */
+/** Lets the queries of containers without DNS rules pass without a resolver. Returns whether they needed one. */
 function liftDomains(bpffs: string): boolean {
   const path = join(bpffs, 'weir', 'maps', 'weir_config');
   const map = existsSync(path) ? BpfMap.openPinned(path) : undefined;

@@ -5,6 +5,7 @@
  * "exemption" (`weir block exempt`, a range that no list blocks) is so wide that it disables them.
  */
 import { type api, describeError } from '../../base/core/index.ts';
+import { EXEMPT } from '../names/index.ts';
 import { bootSeconds } from './boot-time.ts';
 import type { DomainLists } from './domains/domain-lists.ts';
 import type { Dropper } from './dropper/dropper.ts';
@@ -12,7 +13,7 @@ import { Entries, MAX_ENTRIES } from './entries.ts';
 import { publicPart } from './exemptions.ts';
 import type { ListStore } from './list-store.ts';
 import { isIpv4, prefixText } from './prefix.ts';
-import { EXEMPT, type StoredLists, unsavedWarning } from './stored-lists.ts';
+import { type StoredLists, unsavedWarning } from './stored-lists.ts';
 
 /** The status warns when the lists have reached this fraction of a limit. */
 const NEARLY_FULL = 0.9;

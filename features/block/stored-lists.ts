@@ -10,17 +10,13 @@
  * firewall follows changes of sets through the `onSet…` listeners.
  */
 import { describeError, HostError, KeyedLock, Listeners } from '../../base/core/index.ts';
+import { EXEMPT } from '../names/index.ts';
 import { bootSeconds } from './boot-time.ts';
 import { Entries } from './entries.ts';
 import { ImportTimes } from './import-times.ts';
 import { type List, ListFiles } from './list-files.ts';
 
 export const NO_LIST: List = { entries: Entries.NONE, scope: {} };
-/**
- * The name under which the addresses of `weir block exempt`, which no list may block, are stored like a list. It is not
- * a valid name for a real list.
- */
-export const EXEMPT = '_exempt';
 
 /** Calls that change something must not overlap. A change takes effect even if its file cannot be written. */
 export class StoredLists {

@@ -21,7 +21,7 @@ import {
   runtimeSubsystem,
   trafficSubsystem,
 } from '../../network/feature.ts';
-import { dockerDnsSubsystem } from '../names/feature.ts';
+import { resolverSubsystem } from '../names/feature.ts';
 import type { NetworkConfig } from '../../network/settings.ts';
 import { domainsSubsystem } from '../block/feature.ts';
 import { Bridges } from './bridges.ts';
@@ -82,7 +82,7 @@ export const bridgesSubsystem = defineSubsystem({
     trafficSubsystem,
     endpointsSubsystem,
     policyLabelsSubsystem,
-    dockerDnsSubsystem,
+    resolverSubsystem,
   ],
   open: (inputs) => {
     const bridges = new Bridges({ ...inputs, log: inputs.log.child('driver') });

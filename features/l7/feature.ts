@@ -23,7 +23,7 @@ import {
 import { metricsSubsystem, monitorSubsystem } from '../../observe/feature.ts';
 import { ProxyMetrics } from '../../observe/index.ts';
 import type { Rule } from '../../policy/index.ts';
-import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
+import { learnedNamesSubsystem, resolverSubsystem } from '../names/feature.ts';
 import { notifySubsystem } from '../notify/feature.ts';
 import { authoritySubsystem, secretsSubsystem } from '../secrets/feature.ts';
 import { trustFolderPath } from '../secrets/index.ts';
@@ -99,7 +99,7 @@ async function hasCaughtUp(requests: Requests): Promise<boolean> {
 export const requestsSubsystem = defineSubsystem({
   name: 'requests',
   needs: NEEDS,
-  precedes: [dnsSubsystem], // A DNS answer waits until the proxies have loaded the name.
+  precedes: [resolverSubsystem], // A DNS answer waits until the proxies have loaded the name.
   open: (inputs) => {
     const { config, log, supervisor, datapath, monitor, learnedNames: names } = inputs;
     const { policy, proxyCheck, secrets, authority } = inputs;

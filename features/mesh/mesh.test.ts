@@ -18,7 +18,7 @@ test('another cluster gets no address that this one uses, and at most half of th
       ipcache: {
         sources: { host: ['host'], nodes: [{ address: 'node' }, { address: 'other node' }] },
         identityOf: (address) => identities[address] ?? 0,
-        requireSpaceForNamed: ([address]) => assert.notEqual(address, 'no space', 'the ipcache is full'),
+        requireSpareSpace: (address) => assert.notEqual(address, 'no space', 'the ipcache is full'),
       },
       object: {
         maps: {

@@ -348,7 +348,7 @@ export function admitting(
       throw new Error(
         `other clusters have more than their ${room} entries of the ipcache; increase --bpf-map-size`,
       );
-    ipcache.requireSpaceForNamed([address]);
+    ipcache.requireSpareSpace(address);
   };
 }
 

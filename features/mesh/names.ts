@@ -14,8 +14,8 @@ import type { PeerContainer } from './peer-view.ts';
 
 /**
  * @limit DNS | [mesh names](mesh.md#names) such as `api.us.weir` that the datapath can answer | The limit is divided
- * equally among the clusters of the mesh, including this one. The agent answers a cluster's further names, so these
- * resolve only for Docker's containers, and only while the agent runs. `weir status` warns.
+ * equally among the clusters of the mesh, including this one. A cluster's further names resolve only for Docker's
+ * containers, and their first lookup needs the agent. `weir status` warns.
  */
 const MAX_NAMES = 24_000;
 /**

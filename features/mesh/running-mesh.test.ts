@@ -75,7 +75,7 @@ class Host {
         object: kernel.datapath.object,
         enforcement: { onMeshDisplaced: this.onDisplaced },
         overlay: { add, remove: (address) => void this.remotes.delete(address) },
-        ipcache: { sources: { host: [], nodes: [] }, identityOf: () => 0, requireSpaceForNamed: () => {} },
+        ipcache: { sources: { host: [], nodes: [] }, identityOf: () => 0, requireSpareSpace: () => {} },
       },
     });
   }

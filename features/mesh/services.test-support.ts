@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { Listeners } from '../../base/core/index.ts';
 import type { MeshPeer } from '../../cluster/index.ts';
 import { fakeMaps } from '../../network/datapath/fake-maps.test-support.ts';
-import { NameMap } from '../../network/datapath/index.ts';
+import { lookUpName, NameMap } from '../../network/datapath/index.ts';
 import { type Host, serviceHost } from '../../network/service/service.test-support.ts';
 import type { SharedContainer } from '../multi-host/index.ts';
 import type { PeerContainer, PeerView } from './peer-view.ts';
@@ -74,7 +74,7 @@ export class Site {
   /** Returns the answer of the datapath. */
   resolve(name: string, groups = [APP]): readonly string[] | null | undefined {
     const labels = name.split('.').map((label) => String.fromCharCode(label.length) + label);
-    return this.names.resolve(labels.join(''), groups);
+    return lookUpName(this.fake.maps.name, labels.join(''), { groups, hasMesh: this.names.hasMesh });
   }
 
   problems(): string {

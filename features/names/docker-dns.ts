@@ -1,16 +1,16 @@
 /**
- * Decides for which containers the agent answers DNS queries in place of Docker's DNS server, and keeps that up to date
+ * Decides for which containers weir's resolver answers DNS queries in place of Docker's DNS server, and keeps that up to date
  * as containers and rules change.
  *
  * Docker runs a DNS server at 127.0.0.11 in each container. It may forward queries from the host's network namespace,
  * where weir's eBPF programs do not see them, and it forwards none from internal networks or without upstream servers.
  * Names of weir's services would then not resolve, rules with DNS names would allow nothing, and a container without
- * any access could still send data in DNS queries. So the agent takes over the queries inside the network namespace of
+ * any access could still send data in DNS queries. So the resolver takes over the queries inside the network namespace of
  * such a container (served-container.ts). It also does so on networks that span several hosts, where Docker knows only
  * the containers of this host, and for all containers while a block list has domains. All other containers keep
  * Docker's server, and weir gets copies of its answers.
  *
- * For example, a container with `weir.egress=example.com` sends a query to 127.0.0.11. The agent receives it, checks
+ * For example, a container with `weir.egress=example.com` sends a query to 127.0.0.11. The resolver receives it, checks
  * the name, forwards it to the server that Docker would use, and allows the addresses before it replies. Docker
  * configures the namespace only while the container starts, so this file retries every 50 ms until that server is
  * known.
@@ -19,14 +19,14 @@
  * what one container needs, and names the one endpoint under which its queries are checked.
  */
 import { monotonicClock, remembering, type Subsystem, type Task } from '../../base/core/index.ts';
-import { detachResolver, DockerResolvers, isNamespace } from '../../network/datapath/index.ts';
+import { detachResolver, isNamespace } from '../../network/datapath/index.ts';
 import type { Endpoint, Owner } from '../../network/datapath/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import { KernelError } from '../../base/kernel/index.ts';
+import { Siblings } from './control/siblings.ts';
 import { isOnlyOnDefaultBridge } from './default-bridge.ts';
 import { HeldQueries } from './held-queries.ts';
 import type { NamesOptions } from './options.ts';
-import { Replicas } from './replicas.ts';
 import { RestoredFilters } from './restored-filters.ts';
 import { ReviewScope, UPDATE_MS } from './review-scope.ts';
 import { type Client, ServedContainer, type ServingParts } from './served-container.ts';
@@ -35,7 +35,7 @@ import { type Client, ServedContainer, type ServingParts } from './served-contai
 const STARTING_MS = 50;
 const MAX_ATTEMPTS = 100;
 
-type DockerDnsOptions = ServingParts & NamesOptions & { replicas: Replicas };
+type DockerDnsOptions = ServingParts & NamesOptions & { siblings: Siblings };
 
 class DockerDns {
   readonly #options: DockerDnsOptions;
@@ -71,6 +71,8 @@ class DockerDns {
    * ready yet. If it fails for a container, it handles the others first, and then throws KernelError.
    */
   update(): boolean {
+    const { resolver, siblings } = this.#options;
+    resolver.flush();
     const { due, isAll } = this.scope.next();
     const wanted = this.#wantedClients(due);
     // Close what is no longer wanted. Another endpoint of a container may have become the preferred one. The removal of
@@ -91,6 +93,7 @@ class DockerDns {
     });
     for (const { sandbox } of wanted.values()) this.#sandboxes.add(sandbox);
     if (isAll) this.#detachOthers([...wanted.values()]);
+    siblings.update();
     const error = results.find((result) => result instanceof KernelError);
     if (error !== undefined) throw error;
     return results.includes(false);
@@ -107,13 +110,6 @@ class DockerDns {
       this.#sandboxes.add(sandbox);
       held.hold(sandbox);
     }
-  }
-
-  /** Stops answering. Queries that could bypass DNS rules or block lists then wait, and Docker answers the others. */
-  close(): void {
-    for (const served of this.#served.values()) served.close();
-    this.#served.clear();
-    this.#options.resolvers.close();
   }
 
   #sandboxOf({ addresses: [address = ''] }: Endpoint): string | undefined {
@@ -134,9 +130,9 @@ class DockerDns {
 
   /** Returns the preferred endpoint of each container among `due`, by `clientKey`. */
   #wantedClients(due: readonly Endpoint[]): Map<string, Client> {
-    const { blockedNames, datapath, nameMap, endpoints, replicas } = this.#options;
+    const { blockedNames, datapath, nameMap, endpoints, resolver } = this.#options;
     const clients = new Map<string, Client>();
-    const inCluster = replicas.clients(due);
+    const inCluster = resolver.replicas.clients(due);
     // The results are cached, because this runs several times while a container starts, and most containers share an
     // identity or a network with others.
     const allowsDns = remembering((identity: number) => datapath.enforcement.allowsDns(identity));
@@ -154,7 +150,7 @@ class DockerDns {
         address,
         endpointId,
         owner,
-        needsAgent: hasRules || needsNames(owner) || this.#hasJustWaited({ sandbox, endpointId }),
+        needsResolver: hasRules || needsNames(owner) || this.#hasJustWaited({ sandbox, endpointId }),
         hasRules,
         // A container has the identity `init` until its labels are known.
         isWaiting: hasRules && owner.identity === RESERVED.init,
@@ -168,7 +164,7 @@ class DockerDns {
     return new Map([...clients.values()].map((client) => [clientKey(client), client]));
   }
 
-  /** Whether queries of the container were held until recently, so that the agent must still answer them. */
+  /** Whether queries of the container were held until recently, so that the resolver must still answer them. */
   #hasJustWaited(client: Pick<Client, 'sandbox' | 'endpointId'>): boolean {
     return this.#served.get(clientKey(client))?.hasJustWaited === true;
   }
@@ -193,7 +189,7 @@ class DockerDns {
     const served = this.#served.get(key) ?? this.#newServedContainer(client);
     if (served === undefined) return this.#countAndCheckLate(client);
     const result =
-      client.needsAgent && !client.lacksServer
+      client.needsResolver && !client.lacksServer
         ? this.#serve(key, served, client)
         : this.#copyAnswers(key, served, client);
     return result instanceof KernelError && !isNamespace(served.path)
@@ -201,7 +197,7 @@ class DockerDns {
       : result;
   }
 
-  /** Makes the agent answer a container's queries. The result is as for `#setUp`. */
+  /** Makes the resolver answer a container's queries. The result is as for `#setUp`. */
   #serve(key: string, served: ServedContainer, client: Client): boolean | KernelError {
     const isReady = this.#readServers(served, client) || this.#countAndCheckLate(client);
     const mustServeNow = isReady || client.isWaiting || this.#served.has(key);
@@ -268,11 +264,11 @@ function update(served: ServedContainer, client: Client, isReady: boolean): Kern
 
 /**
  * Returns whether the queries of a container with several endpoints should be checked under `client` instead of
- * `other`. An endpoint that needs the agent wins, and then one that is not on an internal network (`noWorld`), where
+ * `other`. An endpoint that needs the resolver wins, and then one that is not on an internal network (`noWorld`), where
  * rules allow no external name.
  */
 function isPreferred(client: Client, other: Client): boolean {
-  return client.needsAgent === other.needsAgent ? !client.owner.noWorld : client.needsAgent;
+  return client.needsResolver === other.needsResolver ? !client.owner.noWorld : client.needsResolver;
 }
 
 /** Returns what a container with these two endpoints needs. */
@@ -285,29 +281,46 @@ function clientKey({ sandbox, endpointId }: Pick<Client, 'sandbox' | 'endpointId
   return `${sandbox} ${endpointId}`;
 }
 
-/** Opens the subsystem. Call `prepare` when a container starts, so that the agent answers from its first query on. */
-export function openDockerDns(
-  options: Omit<DockerDnsOptions, 'held' | 'replicas' | 'resolvers'>,
-): Subsystem & { prepare: () => void; holdQueries: (sandboxes: readonly string[]) => void } {
-  const { datapath, nameMap, networks, supervisor } = options;
-  const resolvers = new DockerResolvers(datapath.object.maps, datapath.object.resolverPins);
-  const held = new HeldQueries({ ...options, resolvers });
-  const dockerDns = new DockerDns({ ...options, held, resolvers, replicas: new Replicas(options) });
-  let task: Task | undefined;
-  const { scope } = dockerDns;
-  const wake = (): void => {
-    scope.noteChange();
-    task?.wake();
-  };
+/** Tells `scope` what has changed, and wakes the task that checks the containers. */
+function followChanges(
+  { datapath, files, nameMap, resolver, siblings }: Omit<DockerDnsOptions, 'held'>,
+  scope: DockerDns['scope'],
+  wakeTask: () => void,
+): void {
+  const wake = (): void => (scope.noteChange(), wakeTask());
   // A change that concerns only some endpoints needs no check of all containers.
   // Other links change several times for each container on a bridge, so one check covers those of a second.
   datapath.onLinkChange.add((ofEndpoints) => {
     if (ofEndpoints === undefined) scope.noteSlowChange();
-    task?.wake();
+    wakeTask();
   });
   datapath.onRemoving.add(() => queueMicrotask(wake));
-  datapath.enforcement.onApplied.add(wake);
-  nameMap.onChange.add(wake);
+  for (const event of [datapath.enforcement.onApplied, nameMap.onChange, resolver.link.onLost])
+    event.add(wake);
+  resolver.onUnknownName.add(() => siblings.update());
+  files.onChange.add(() => {
+    if (siblings.clients.size === 0) return;
+    scope.noteSlowChange();
+    wakeTask();
+  });
+}
+
+/** Opens the subsystem. Call `prepare` when a container starts, so that the resolver answers from its first query on. */
+export function openDockerDns(options: Omit<DockerDnsOptions, 'held' | 'siblings'>): Subsystem & {
+  prepare: () => void;
+  settled: () => Promise<void>;
+  holdQueries: (sandboxes: readonly string[]) => void;
+} {
+  const { datapath, files, networks, resolver, supervisor } = options;
+  const { link, resolvers } = resolver;
+  const attached = (): Set<string> =>
+    new Set(datapath.endpoints.list().flatMap(({ owner }) => owner?.containerId ?? []));
+  const siblings = new Siblings({ files, attached, items: link.items, maps: () => resolvers.siblings });
+  const held = new HeldQueries({ ...options, resolvers });
+  const dockerDns = new DockerDns({ ...options, held, siblings });
+  let task: Task | undefined;
+  const { scope } = dockerDns;
+  followChanges({ ...options, siblings }, scope, () => task?.wake());
   // `docker run` causes the following events too. They wake the task only if it is idle, to avoid a further update.
   const wakeIfQuiet = (): void => void (scope.isQuiet && task?.wake());
   datapath.onActivated.add(async () => wakeIfQuiet());
@@ -322,15 +335,19 @@ export function openDockerDns(
       task?.wake(); // The task retries, and reports the error.
     }
   };
+  const settled = (): Promise<void> => (prepare(), link.settled());
   // The first blocked domain must be in force when its command returns.
-  options.blockedNames.onChange.add(() => {
-    wake();
-    if (task !== undefined) prepare();
+  options.blockedNames.onChange.add(async (hasToggled) => {
+    if (!hasToggled || task === undefined) return;
+    scope.noteChange();
+    task.wake();
+    await settled();
   });
   return {
     prepare,
+    settled,
     holdQueries: (sandboxes) => dockerDns.hold(sandboxes),
-    serve: () => {
+    serve: async () => {
       dockerDns.start();
       task = supervisor.start({
         name: "replace Docker's DNS server",
@@ -339,11 +356,11 @@ export function openDockerDns(
         // Policy depends on this task, so the status is a failure if it keeps failing.
         isVital: true,
       });
-      if (options.blockedNames.isActive) prepare();
+      prepare();
+      link.serve();
+      // The current rules and blocked domains must be in force when the agent is ready.
+      await link.settled();
     },
-    close: async () => {
-      await task?.stop();
-      dockerDns.close();
-    },
+    close: () => task?.stop(),
   };
 }

@@ -1,6 +1,6 @@
 /**
  * Registers everything about DNS for containers with the agent. A rule such as `weir.egress=example.com` has a name,
- * but packets have only addresses. So the agent checks the queries of such a container, and allows ("learns") the
+ * but packets have only addresses. So weir's resolver checks the queries of such a container, and allows ("learns") the
  * addresses in the answers. It also resolves container names that Docker cannot, and reports all queries to the
  * monitor, which feeds `weir observe`.
  *
@@ -8,8 +8,9 @@
  * whose results arrive in `inputs`.
  */
 import { join } from 'node:path';
-import { type api, gauge, Listeners, type Metric, type Subsystem } from '../../base/core/index.ts';
+import { type api, gauge, type Metric, type Subsystem } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
+import { stopProxyProcess } from '../../base/process/index.ts';
 import { dockerSubsystem } from '../../driver/feature.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import {
@@ -25,13 +26,18 @@ import {
 } from '../../network/feature.ts';
 import { monitorSubsystem } from '../../observe/feature.ts';
 import type { FlowEvent } from '../../observe/index.ts';
+import { notifySubsystem } from '../notify/feature.ts';
 import { allowedProxies, refusedNames } from './allowed-proxies.ts';
-import { BlockedNames } from './blocked-names.ts';
-import { openDnsProxy } from './dns-proxy.ts';
+import { BlockedNames } from './blocked/blocked-names.ts';
+import { LogReader } from './control/log-reader.ts';
+import { namedComparison } from './control/named-comparison.ts';
+import { Records } from './control/records.ts';
+import { ResolverControl } from './control/resolver-control.ts';
 import { openDockerDns } from './docker-dns.ts';
 import { type LearnedNames, openLearnedNames } from './learned/learned-names.ts';
 import { openLocalNames } from './local-names.ts';
-import type { DnsRulesOptions } from './rules/dns-rules.ts';
+import { RESOLVER_FOLDER } from './resolver/protocol.ts';
+import { DnsRules } from './rules/dns-rules.ts';
 import { EarlierAnswers } from './rules/earlier-answers.ts';
 import type { ProxiedNames } from './rules/proxied-names.ts';
 import { HostForwarding } from './seen/host-forwarding.ts';
@@ -51,7 +57,7 @@ export const learnedNamesSubsystem = defineSubsystem({
 
 /**
  * If the host reaches the internet through a company's HTTP proxy, features/l7 adds an object to this list that decides
- * which names go through that proxy. The list has at most one element. `dnsSubsystem` reads it while it opens.
+ * which names go through that proxy. The list has at most one element. `resolverSubsystem` reads it while it opens.
  */
 export const proxiedNamesSubsystem = defineSubsystem({
   name: 'proxied names',
@@ -59,11 +65,78 @@ export const proxiedNamesSubsystem = defineSubsystem({
   open: (): Subsystem & { proxied: ProxiedNames[] } => ({ proxied: [] }),
 });
 
-/** Runs the DNS proxy, which applies rules to queries, and reports answered and denied queries to the monitor. */
+/** Reports the answered and denied queries of containers to the monitor, and keeps the addresses in their answers. */
 export const dnsSubsystem = defineSubsystem({
   name: 'DNS',
   needs: [
     policyLabelsSubsystem,
+    datapathSubsystem,
+    learnedNamesSubsystem,
+    policySubsystem,
+    dockerSubsystem,
+    runtimeSubsystem,
+    endpointsSubsystem,
+    monitorSubsystem,
+  ],
+  open: (inputs) => {
+    const { config, datapath, monitor, revisions } = inputs;
+    const forwarding = new HostForwarding(inputs);
+    const hostServersOf = forwarding.serversOf.bind(forwarding);
+    // `earlier` keeps the answers so far, so that a rule which is added later allows their addresses too.
+    const earlier = new EarlierAnswers({ ...inputs, hostServersOf });
+    const copies = openSeenQueries(inputs, forwarding.clientOf, (query) => {
+      earlier.add(query);
+      monitor.publishDns(query);
+    });
+    const [{ seen }, dnsRules] = [copies, new DnsRules(inputs)];
+    const reader = new LogReader(join(config.runDir, RESOLVER_FOLDER));
+    // The datapath's configuration has the generation of the policy in force, which gives its revision.
+    const revision = (): number => revisions.revisionOf(datapath.object.maps.config.get(0)?.generation ?? 0);
+    const publish = (event: Omit<FlowEvent, 'revision'>): void =>
+      monitor.publish({ ...event, revision: revision() });
+    const records = new Records({
+      ...inputs,
+      reader,
+      seen,
+      dnsRules,
+      publish,
+      onLost: (count) => monitor.lost(count),
+    });
+    const drain = (): void => (records.read(), void seen.drain());
+    // Read pending answers first, so that a connection's flow has the name that the container has just resolved.
+    monitor.onBatch.add(drain);
+    // Read the answers of a short-lived container before it is removed.
+    datapath.onRemoving.add(drain);
+    monitor.onDroppedQuery.add(({ time, source, sourcePort }) =>
+      seen.droppedName(time, { address: source, port: sourcePort }),
+    );
+    datapath.enforcement.onChanging.add((next) => (drain(), earlier.allow(next)));
+    // A rule that selects a container by its name gives it another identity, which may have new DNS rules.
+    datapath.onActivated.add(async () => (drain(), earlier.allow(datapath.enforcement.compiled)));
+    return {
+      seen,
+      onServerUsed: records.onServerUsed,
+      forwarding,
+      hostServersOf,
+      blockedNames: new BlockedNames(),
+      dnsRules,
+      readLog: records.read,
+      comparisons: [namedComparison(datapath.enforcement.named, records.read)],
+      serve: () => (records.serve(), copies.serve?.()),
+      close: async () => {
+        records.read();
+        reader.close();
+        await copies.close?.();
+      },
+    };
+  },
+});
+
+/** Runs the resolver, which applies rules to queries, also in place of Docker's server. */
+export const resolverSubsystem = defineSubsystem({
+  name: 'resolver',
+  needs: [
+    extensionsSubsystem,
     networksSubsystem,
     datapathSubsystem,
     nameMapSubsystem,
@@ -73,89 +146,36 @@ export const dnsSubsystem = defineSubsystem({
     dockerSubsystem,
     runtimeSubsystem,
     endpointsSubsystem,
-    monitorSubsystem,
     proxiedNamesSubsystem,
+    dnsSubsystem,
+    notifySubsystem,
   ],
   open: (inputs) => {
-    const { datapath, monitor, revisions } = inputs;
-    /** Called when a query of a container is forwarded. */
-    const onServerUsed = new Listeners<Parameters<DnsRulesOptions['onUsed']>>();
-    // `earlier` keeps the answers so far, so that a rule which is added later allows their addresses too.
-    const earlier = new EarlierAnswers({
+    const { config, extensions, log, policy, proxied } = inputs;
+    const folder = join(config.runDir, RESOLVER_FOLDER);
+    const resolver = new ResolverControl({
       ...inputs,
-      serversBehind: (client, server): readonly string[] => proxy.gateways.serversOf(client, server),
-      containerAt: (address) => datapath.endpoints.withAddress(address)?.owner?.containerId,
+      folder,
+      proxiedNames: proxied[0],
+      onGap: (gap) => inputs.notifier.reportGap({ ...gap, effect: 'the lookups that it checks have waited' }),
+      log: log.child('dns'),
     });
-    const forwarding = new HostForwarding(inputs);
-    const reader = openSeenQueries(inputs, forwarding.clientOf, (query) => {
-      earlier.add(query);
-      monitor.publishDns(query);
-    });
-    const { seen } = reader;
-    // Read pending answers first, so that a connection's flow has the name that the container has just resolved.
-    monitor.onBatch.add(() => void seen.drain());
-    // Read the answers of a short-lived container before it is removed.
-    datapath.onRemoving.add(() => void seen.drain());
-    monitor.onDroppedQuery.add(({ time, source, sourcePort }) =>
-      seen.droppedName(time, { address: source, port: sourcePort }),
-    );
-    const publish = (event: Omit<FlowEvent, 'revision'>): void => {
-      seen.drain(); // Earlier answers are published first.
-      // The datapath's configuration has the generation of the policy in force, which gives its revision.
-      const revision = revisions.revisionOf(datapath.object.maps.config.get(0)?.generation ?? 0);
-      monitor.publish({ ...event, revision });
-    };
-    const blockedNames = new BlockedNames({ datapath, publish });
-    const proxy = openDnsProxy({
-      ...inputs,
-      seen,
-      publish,
-      blockedNames,
-      onUsed: (...use) => void onServerUsed.emit(...use),
-      proxiedNames: inputs.proxied[0],
-    });
-    const allowEarlier = (): void => {
-      seen.drain();
-      earlier.allow(proxy.dnsRules);
-    };
-    datapath.enforcement.onApplied.add(allowEarlier);
-    // A rule that selects a container by its name gives it another identity, which may have new DNS rules.
-    datapath.onActivated.add(async () => allowEarlier());
+    const { prepare, settled, holdQueries, ...dockerDns } = openDockerDns({ ...inputs, resolver });
+    inputs.onStarting.add(prepare);
+    // A change of the policy returns only when the resolver applies it.
+    policy.onApplied.add(settled);
+    extensions.policyWarnings.push(() => [resolver.problem()]);
     return {
-      seen,
-      onServerUsed,
-      forwarding,
-      blockedNames,
-      dnsRules: proxy.dnsRules,
-      bridgePorts: proxy.opened,
+      holdQueries,
       serve: async () => {
-        await reader.serve?.();
-        await proxy.serve?.();
+        await resolver.serve();
+        await dockerDns.serve?.();
       },
       close: async () => {
-        await proxy.close?.();
-        await reader.close?.();
+        await dockerDns.close?.();
+        await resolver.close();
       },
     };
-  },
-});
-
-/** Answers the DNS queries of containers in place of Docker's server. */
-export const dockerDnsSubsystem = defineSubsystem({
-  name: 'DNS in place of Docker',
-  needs: [
-    networksSubsystem,
-    datapathSubsystem,
-    nameMapSubsystem,
-    dockerSubsystem,
-    runtimeSubsystem,
-    endpointsSubsystem,
-    dnsSubsystem,
-  ],
-  open: (inputs) => {
-    const { prepare, ...steps } = openDockerDns(inputs);
-    inputs.onStarting.add(prepare);
-    return steps;
   },
 });
 
@@ -202,11 +222,12 @@ function nameViews({
   return learnedNames.list().map((entry) => ({
     ...entry,
     expires: new Date(entry.expires).toISOString(),
-    ...(datapath.enforcement.namesOf(entry.address).length === 0 && { isIgnored: true }),
+    ...(datapath.enforcement.named.namesOf(entry.address).length === 0 && { isIgnored: true }),
   }));
 }
 
 export const namesFeature: Feature = {
-  subsystems: [dnsSubsystem, localNamesSubsystem, dockerDnsSubsystem, nameRoutesSubsystem],
-  runFiles: [`${NAMES_FILE}*`],
+  subsystems: [dnsSubsystem, localNamesSubsystem, resolverSubsystem, nameRoutesSubsystem],
+  cleanUp: ({ runDir }) => stopProxyProcess(join(runDir, RESOLVER_FOLDER)),
+  runFiles: [`${NAMES_FILE}*`, RESOLVER_FOLDER],
 };

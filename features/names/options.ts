@@ -3,7 +3,8 @@
  * containers and networks, they need to know what Docker's own DNS server would do with a query, because they answer in
  * its place.
  */
-import type { Supervisor } from '../../base/core/index.ts';
+import type { Listeners, Supervisor } from '../../base/core/index.ts';
+import type { SiblingNames } from '../../driver/index.ts';
 import type { Datapath, NameMap } from '../../network/datapath/index.ts';
 import type { Endpoints, Networks, Runtime } from '../../network/endpoint/index.ts';
 
@@ -27,6 +28,10 @@ export interface Resolvers {
   };
   /** Whether the runtime's own server resolves a name for a container. */
   resolves(containerId: string, name: string): boolean;
+  /** Returns all names for which `resolves` holds, and those of the starting containers among the IDs in `attached`. */
+  siblingsOf(containerId: string, attached: ReadonlySet<string>): SiblingNames;
+  /** Called when these may have changed. */
+  onChange: Listeners;
   /** Whether `resolves` knows every name that the runtime's server resolves for a container. */
   knowsAllNames(containerId: string): boolean;
   /** Whether the runtime's server resolves a name to a container that does not have this name on `network`. */

@@ -1,7 +1,7 @@
 /**
  * Resolves a name to all containers that have it (its "replicas") on a network that spans several hosts. Docker's DNS
  * server knows only the containers of its own host. So if `web` runs on three hosts, Docker would return only the local
- * one. The agent answers such a query instead (served-container.ts), with the addresses from this file.
+ * one. The resolver answers such a query instead (resolver/remote-names.ts), with the addresses from this file.
  *
  * `nameMap` has the names of weir's services and of containers on other hosts, by network `group`. `files` knows which
  * names Docker resolves.

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AT_ONCE, RestoredFilters } from './restored-filters.ts';
 
-const clientsOf = (count: number): { endpointId: number; needsAgent: boolean }[] =>
-  Array.from({ length: count }, (_, endpointId) => ({ endpointId, needsAgent: false }));
+const clientsOf = (count: number): { endpointId: number; needsResolver: boolean }[] =>
+  Array.from({ length: count }, (_, endpointId) => ({ endpointId, needsResolver: false }));
 
 test('after a start, each update renews the DNS filters of a limited number of containers, until all are done', () => {
   const clients = clientsOf(2 * AT_ONCE + 1);
@@ -15,7 +15,7 @@ test('after a start, each update renews the DNS filters of a limited number of c
 test('the DNS filters of a new container, and of one whose queries the agent answers, are never postponed', () => {
   const restored = clientsOf(AT_ONCE + 2);
   const filters = new RestoredFilters(restored);
-  restored.at(-1)!.needsAgent = true;
-  const postponed = filters.postpone([...restored, { endpointId: 900, needsAgent: false }]);
+  restored.at(-1)!.needsResolver = true;
+  const postponed = filters.postpone([...restored, { endpointId: 900, needsResolver: false }]);
   assert.deepEqual([...postponed], [restored.at(-2)]);
 });

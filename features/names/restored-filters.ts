@@ -12,7 +12,7 @@ import type { Client } from './served-container.ts';
 /** The number of containers whose filters one update renews. They take about 10 ms. */
 export const AT_ONCE = 32;
 
-type Renewed = Pick<Client, 'endpointId' | 'needsAgent'>;
+type Renewed = Pick<Client, 'endpointId' | 'needsResolver'>;
 
 export class RestoredFilters {
   /** The IDs of the restored endpoints whose filters are not renewed yet. */
@@ -26,7 +26,7 @@ export class RestoredFilters {
   /** Returns the clients that have to wait for a later update. All others count as renewed. */
   postpone<Each extends Renewed>(clients: readonly Each[]): Set<Each> {
     const postponable = clients.filter(
-      ({ endpointId, needsAgent }) => !needsAgent && this.#notRenewed.has(endpointId),
+      ({ endpointId, needsResolver }) => !needsResolver && this.#notRenewed.has(endpointId),
     );
     const postponed = new Set(postponable.slice(AT_ONCE));
     for (const client of clients) if (!postponed.has(client)) this.#notRenewed.delete(client.endpointId);

@@ -1,48 +1,35 @@
 /**
- * Puts the agent between one container and Docker's DNS server, which runs at 127.0.0.11 inside the container. Without
+ * Puts weir's resolver between one container and Docker's DNS server, which runs at 127.0.0.11 inside the container. Without
  * that, queries could bypass the container's rules, and names that only weir knows would not resolve. docker-dns.ts
  * decides what each container needs (`Client`), and this file sets it up in the container's network namespace.
  *
  * It attaches BPF programs there, the "filters", and opens sockets to which they pass queries. There are two settings,
  * each a `QueryShare`: none of the queries, those over TCP, or all.
- * - `#takenQueries` are those that the agent answers. If there are none, weir only copies Docker's answers.
- * - `#guarded` are those that the filters keep from Docker's server even while the agent is not running, because they
- *   could bypass the rules. `lists` means all, but only while domains are blocked.
+ * - The "taken" queries are those that the resolver answers. If there are none, weir only copies Docker's answers.
+ * - `#guarded` are those that the filters keep from Docker's server even while no resolver runs, because they could bypass
+ *   the rules. `lists` means all, but only while domains are blocked.
  */
-import { connect } from 'node:net';
 import { monotonicClock } from '../../base/core/index.ts';
-import {
-  DOCKER_DNS,
-  type DnsRedirect,
-  type DockerResolvers,
-  type Owner,
-  type QueryShare,
-} from '../../network/datapath/index.ts';
+import type { Owner, QueryShare } from '../../network/datapath/index.ts';
 import { DENY_LABEL } from '../../policy/index.ts';
-import type { BlockedNames } from './blocked-names.ts';
+import type { BlockedNames } from './blocked/blocked-names.ts';
+import { namespaceKey } from './control/namespaces.ts';
+import type { ResolverControl } from './control/resolver-control.ts';
+import type { Siblings } from './control/siblings.ts';
 import type { HeldQueries } from './held-queries.ts';
-import { ContainerDns, type ContainerDnsOptions } from './proxy/container.ts';
-import { endsBetween } from './proxy/name-rules.ts';
 import type { NamesOptions } from './options.ts';
-import type { Replicas } from './replicas.ts';
-import type { DnsRules } from './rules/dns-rules.ts';
-import type { SeenQueries } from './seen/seen-queries.ts';
+import type { Served } from './resolver/protocol.ts';
 
-const PORT = 53;
 /**
- * The time for which the agent keeps answering after a container's labels are known, so that the waiting queries get
+ * The time for which the resolver keeps answering after a container's labels are known, so that the waiting queries get
  * answers.
  */
 const HANDOVER_MS = 5000;
 
-export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'nameMap' | 'files'> {
-  dnsRules: DnsRules;
-  blockedNames: BlockedNames;
-  /** Returns what sends queries from a container's port on one of Docker's bridges. Throws while that is closed. */
-  bridgePorts: () => Pick<DnsRedirect, 'connectAtPort' | 'openAtPort'>;
-  seen: SeenQueries;
-  replicas: Pick<Replicas, 'of' | 'nameAt'>;
-  resolvers: DockerResolvers;
+export interface ServingParts extends Pick<NamesOptions, 'datapath' | 'files'> {
+  blockedNames: Pick<BlockedNames, 'isActive' | 'onChange'>;
+  resolver: ResolverControl;
+  siblings: Pick<Siblings, 'clients'>;
   held: HeldQueries;
 }
 
@@ -53,8 +40,8 @@ export interface Client {
   endpointId: number;
   /** The container, with its labels and its identity. */
   owner: Owner;
-  /** Whether the agent may have to answer queries. Otherwise, weir only reads the answers of Docker's server. */
-  needsAgent: boolean;
+  /** Whether the resolver may have to answer queries. Otherwise, weir only reads the answers of Docker's server. */
+  needsResolver: boolean;
   /** Whether rules restrict the names that the container may resolve. */
   hasRules: boolean;
   /** Whether queries that no rule allows have to wait, because the container's labels are not known yet. */
@@ -79,14 +66,13 @@ export class ServedContainer {
   servers: readonly string[] | undefined;
   readonly #parts: ServingParts;
   #client: Client;
-  /** The agent's server for this container. Undefined if the container keeps Docker's server. */
-  #dns: ContainerDns | undefined;
-  /** The queries that the agent takes in place of Docker's server. */
-  #takenQueries: QueryShare = 'none';
+  /** The key of the container's items, while the resolver takes any of its queries. */
+  #key: string | undefined;
+  #held: Served['held'] = [];
   /** The queries that the filters keep from Docker's server. Undefined until the filters are attached. */
   #guarded: QueryShare | 'lists' | undefined;
   #waitedAt = -Infinity;
-  /** Whether queries may have waited while the container started on a bridge. Only the agent can still answer them. */
+  /** Whether queries may have waited while the container started on a bridge. Only the resolver can still answer them. */
   #hadHeld = false;
 
   constructor(parts: ServingParts, path: string, client: Client) {
@@ -127,7 +113,6 @@ export class ServedContainer {
     else if (this.#parts.blockedNames.isActive) this.#attach('lists');
     else this.#attach(share === 'tcp' ? 'tcp' : 'none');
     this.#answer(share);
-    this.#dns?.resume();
   }
 
   /** Takes these queries, or all for a while if some have waited, and answers those. */
@@ -136,98 +121,80 @@ export class ServedContainer {
     const held = this.#parts.held.release(client.sandbox);
     this.#hadHeld ||= held.length > 0 || (client.isBridged && client.isWaiting && !client.lacksServer);
     if (client.isWaiting || held.length > 0) this.#waitedAt = monotonicClock.now();
-    const taken = this.#hadHeld && this.hasJustWaited ? 'all' : share;
-    if (taken !== this.#takenQueries) this.#take(taken);
-    for (const each of held) this.#dns?.receive(each.query, each.client);
+    this.#held = this.hasJustWaited ? [...this.#held, ...held] : [];
+    this.#take(this.#hadHeld && this.hasJustWaited ? 'all' : share);
   }
 
+  /** Leaves all queries to Docker's server, as far as the filters do. */
   close(): void {
-    this.#dns?.close();
-    this.#dns = undefined;
-    this.#takenQueries = 'none';
+    const { resolver, siblings } = this.#parts;
+    if (this.#key === undefined) return;
+    for (const kind of ['datagrams', 'listener', 'served'] as const)
+      resolver.link.items.delete(kind, this.#key);
+    siblings.clients.delete(this.#client.endpointId);
+    resolver.publisher.served.delete(this);
+    [this.#key, this.#held] = [undefined, []];
   }
 
   #attach(guarded: QueryShare | 'lists'): void {
     if (guarded === this.#guarded) return;
-    this.#parts.resolvers.attach(this.path, { endpointId: this.#client.endpointId, guarded });
+    this.#parts.resolver.resolvers.attach(this.path, { endpointId: this.#client.endpointId, guarded });
     this.#guarded = guarded;
   }
 
-  /** Returns which queries the agent must answer: all, unless they pass weir's checks at the interface anyway. */
+  /** Returns which queries the resolver must answer: all, unless they pass weir's checks at the interface anyway. */
   #queriesToTake(): QueryShare {
-    const { needsAgent, hasReplicas, owner } = this.#client;
-    if (!needsAgent || this.#client.lacksServer) return 'none';
+    const { needsResolver, hasReplicas, owner } = this.#client;
+    if (!needsResolver || this.#client.lacksServer) return 'none';
     if (!this.#isForwardedInside || hasReplicas || this.#deniesNames) return 'all';
     // Docker may forward through an interface of another driver, where no query is checked against block lists.
     if (this.#parts.blockedNames.isActive) return 'all';
-    // Take over TCP. If the agent ends during a query, the client connects again, whereas Docker would give up.
+    // Take over TCP. If the resolver ends during a query, the client connects again, whereas Docker would give up.
     return this.#parts.datapath.enforcement.hasNames(owner.identity) ? 'tcp' : 'none';
   }
 
-  /** Opens the agent's sockets for these queries, and answers those that arrived while no agent had a socket. */
+  /** Has the resolver answer these queries. */
   #take(share: QueryShare): void {
-    const { resolvers } = this.#parts;
-    this.close();
-    if (share === 'none') return;
-    const server = resolvers.takeConnections(this.path);
-    try {
-      this.#dns = this.#serve({
-        server,
-        datagrams: share === 'all' ? resolvers.takeDatagrams(this.path) : undefined,
-      });
-    } catch (error) {
-      server.close();
-      throw error;
+    if (share === 'none') return this.close();
+    const { resolver, siblings } = this.#parts;
+    const [{ items }, { address, endpointId, owner }] = [resolver.link, this.#client];
+    const [key, served] = [(this.#key ??= namespaceKey(this.path)), this.#describe()];
+    // The resolver needs the container's rules before its queries, and these include the servers that are known now.
+    if (
+      !resolver.publisher.served.has(this) ||
+      items.get('served', key)?.servers.join() !== served.servers.join()
+    ) {
+      resolver.publisher.served.add(this);
+      resolver.publisher.refresh([this.#parts.datapath.endpoints.withAddress(address) ?? []].flat());
     }
-    this.#takenQueries = share;
-    if (share !== 'all') return;
-    for (const { query, client } of resolvers.takeUnanswered(this.#client.endpointId))
-      this.#dns.receive(query, client);
+    items.set('served', key, served);
+    items.hold('listener', key, () => [resolver.resolvers.take(this.path, 'TCP')]);
+    if (share === 'all') items.hold('datagrams', key, () => [resolver.resolvers.take(this.path, 'UDP')]);
+    else items.delete('datagrams', key);
+    siblings.clients.set(endpointId, {
+      address,
+      containerId: owner.containerId,
+      groups: served.hasReplicas ? served.groups : [],
+      denials: served.deniesNames ? (items.get('subject', String(owner.identity))?.denials ?? []) : [],
+      isWaiting: served.isWaiting,
+    });
   }
 
-  #serve(sockets: NonNullable<ContainerDnsOptions['sockets']>): ContainerDns {
-    const { blockedNames, bridgePorts, datapath, nameMap, dnsRules, files, replicas, resolvers, seen } =
-      this.#parts;
-    const { endpoint } = datapath.object.maps;
-    const [{ path }, { address }] = [this, this.#client];
-    const groups = (): number[] => endpoint.get(this.#client.onWeir?.address ?? address)?.groups ?? [];
-    const ends = endsBetween(address, { address: DOCKER_DNS, port: PORT });
-    return new ContainerDns({
-      sockets,
-      isOfDocker: (name) => files.resolves(this.#client.owner.containerId, name),
-      hasUnknownNames: () => !files.knowsAllNames(this.#client.owner.containerId),
-      isWaiting: () => this.#client.isWaiting && !this.#isForwardedInside,
-      isForwardedInside: () => this.#isForwardedInside,
-      replicasOf: (name) =>
-        this.#client.hasReplicas ? replicas.of((this.#client.onWeir ?? this.#client).owner, name) : undefined,
-      remoteNameAt: (name) =>
-        this.#client.hasReplicas
-          ? replicas.nameAt((this.#client.onWeir ?? this.#client).owner, name)
-          : undefined,
-      localRules: (protocol) =>
-        this.#deniesNames ? dnsRules.ofForwarded(address, DOCKER_DNS, protocol) : undefined,
-      resolve: (name) => nameMap.resolve(name, groups()),
-      routesOf: (protocol) =>
-        (this.#client.hasRules ? (this.servers ?? []) : []).flatMap((server) => {
-          const rules = dnsRules.ofForwarded(address, server, protocol);
-          return rules === undefined ? [] : { server, rules };
-        }),
-      onResponse: (response, from) => seen.reportOfDocker(response, ends(from)),
-      refuseBlocked: (query, from, isLocal) => blockedNames.refuse(query, ends(from), isLocal),
-      filterBlocked: (response, from) => blockedNames.filter(response, ends(from)),
-      docker: DOCKER_DNS,
-      port: PORT,
-      openDatagrams: (server) => {
-        if (server === DOCKER_DNS) return resolvers.openDatagrams(path);
-        return this.#isBehindBridge(server) ? bridgePorts().openAtPort(address) : undefined;
-      },
-      connect: (server) => {
-        if (server === DOCKER_DNS) return resolvers.connect(path);
-        return this.#isBehindBridge(server)
-          ? bridgePorts().connectAtPort(address, server)
-          : connect({ host: server, port: PORT });
-      },
-    });
+  #describe(): Served {
+    const { address, endpointId, hasReplicas, hasRules, isWaiting, onWeir } = this.#client;
+    const servers = hasRules ? (this.servers ?? []) : [];
+    return {
+      address,
+      endpointId,
+      groups: (onWeir ?? this.#client).owner.groups,
+      servers,
+      behindBridge: servers.filter((server) => this.#isBehindBridge(server)),
+      isWaiting,
+      isForwardedInside: this.#isForwardedInside,
+      hasReplicas,
+      deniesNames: this.#deniesNames,
+      held: this.#held,
+    };
   }
 
   /** Whether Docker would send a query to this server through the container's bridge, where the host's firewall sees it. */

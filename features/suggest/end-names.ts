@@ -14,12 +14,12 @@ import { findFilters } from './filters.ts';
 import { isIntercepted } from './requests.ts';
 import type { NameSources } from './sources.ts';
 
-export function endNameSources({ datapath, learnedNames, connections }: NameSources): ConnectionSources {
+export function endNameSources({ datapath, connections }: NameSources): ConnectionSources {
   return {
     endpoints: () => datapath.endpoints.list(),
     remote: (address) => datapath.overlay.list().get(address),
     nameOf: (address, container) =>
-      datapath.enforcement.namesOf(address).find((name) => learnedNames.has({ container, name, address })) ??
+      datapath.enforcement.named.namesOf(address, container)[0] ??
       connections.resolved.namesOf(container, address)[0],
     filtersOf: (flow, distance) => findFilters(datapath, flow, distance),
   };

@@ -15,7 +15,7 @@ import type { LookedUp } from './looked-up.ts';
 
 export interface NameSources {
   datapath: Pick<Datapath, 'conntrack' | 'endpoints' | 'enforcement' | 'object' | 'overlay'>;
-  learnedNames: Pick<LearnedNames, 'all' | 'has'>;
+  learnedNames: Pick<LearnedNames, 'all'>;
   connections: Pick<ConnectionLog, 'resolved'>;
 }
 

@@ -170,9 +170,12 @@ test('does not suggest a name that only another container has resolved', () => {
       datapath: {
         endpoints: { list: names.endpoints },
         overlay: { list: () => new Map() },
-        enforcement: { namesOf: () => ['api.example.com'] },
+        enforcement: {
+          named: {
+            namesOf: (_, container = resolver) => (container === resolver ? ['api.example.com'] : []),
+          },
+        },
       },
-      learnedNames: { has: ({ container }) => container === resolver },
       connections: { resolved: { namesOf: () => [] } },
     });
     return nameEnds(endNameSources(sources), event, 'egress')?.resolved?.name;

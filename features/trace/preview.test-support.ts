@@ -15,7 +15,7 @@ const LABELS = new Map([
   [302, ['container:id=inner', 'weir:network=inner']],
 ]);
 export const ADDRESSES = { web: '10.210.0.1', client: '10.210.0.2', twin: '10.210.0.3', inner: '10.210.0.4' };
-/** The address of api.example. */
+/** The address of api.example, which web and client have resolved. */
 export const NAMED = '203.0.113.7';
 const IDENTITIES = { web: 300, client: 301, twin: 301, inner: 302 };
 const NAMES = ['web', 'client', 'twin', 'inner'] as const;
@@ -50,7 +50,15 @@ export function connection(change: Partial<Connection>): Connection {
 function sourcesWith(connections: Connection[]): PreviewSources {
   const endpoints = NAMES.map((name, at) => {
     const identity = IDENTITIES[name];
-    return { key: name, endpointId: at + 1, containerName: name, ipv4: ADDRESSES[name], ipv6: '', identity };
+    return {
+      key: name,
+      endpointId: at + 1,
+      containerId: name,
+      containerName: name,
+      ipv4: ADDRESSES[name],
+      ipv6: '',
+      identity,
+    };
   });
   const owned = endpoints.map(({ identity }) => ({ owner: { identity, noWorld: identity === 302 } }));
   const groups: Record<string, number> = { app: 2, inner: 3 };
@@ -66,7 +74,7 @@ function sourcesWith(connections: Connection[]): PreviewSources {
       enforcement: {
         declared: [],
         ofKubernetes: [],
-        namesOf: () => ['api.example'],
+        named: { namesOf: () => ['api.example'] },
         context: { mode: 'default', groupOf: (name: string) => groups[name] ?? 0 },
       },
     },
@@ -77,7 +85,12 @@ function sourcesWith(connections: Connection[]): PreviewSources {
       isClusterHost: () => false,
     },
     hostConnections: () => Promise.resolve(TO_HOST),
-    learnedNames: { list: () => [{ name: 'api.example', address: NAMED }] },
+    learnedNames: {
+      all: () => [
+        { container: 'client', name: 'api.example', address: NAMED },
+        { container: 'web', name: 'api.example', address: NAMED },
+      ],
+    },
     identities: { list: () => [300, 301, 302].map((id) => ({ id, labels: LABELS.get(id), endpoints: 1 })) },
     networks: { list: () => [{ name: 'app' }, { name: 'inner' }], bridges: () => [] },
     config: { masqueradePorts: { first: 61_000, last: 65_535 }, nodeName: 'one', nodeLabels: [] },

@@ -59,7 +59,7 @@ export interface SnapshotSources {
 
 export interface PreviewSources extends ReportSources, SnapshotSources {
   datapath: ReportSources['datapath'] & Pick<Datapath, 'conntrack' | 'ports'>;
-  learnedNames: Pick<LearnedNames, 'list'>;
+  learnedNames: Pick<LearnedNames, 'all'>;
   config: ReportSources['config'] & { masqueradePorts: { first: number; last: number } };
   hostFirewall: Pick<HostFirewall, 'host' | 'isClusterHost' | 'policyOf'>;
   hostConnections: () => Promise<HostConnection[]>;

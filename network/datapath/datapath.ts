@@ -135,7 +135,14 @@ export class Datapath {
     const ipcache = (this.ipcache = new Ipcache(maps.ipcache));
     const cidrs = new CidrIdentities(ipcache.sources.policy, ipcache.namedIdentities);
     const withHost = { ...context, hostAddresses: () => ipcache.sources.host };
-    this.enforcement = new Enforcement({ policyMap, ipcache, cidrs, context: withHost, declaredRules });
+    this.enforcement = new Enforcement({
+      policyMap,
+      ipcache,
+      cidrs,
+      namedMap: maps.named,
+      context: withHost,
+      declaredRules,
+    });
     this.conntrack = new Conntrack(maps);
     this.floating = new FloatingAddresses({ ipcache, writeTables: () => this.hostRouting.writeTables() });
     const uplinks = (this.uplinks = this.#openUplinks(tcx));
@@ -304,7 +311,9 @@ export class Datapath {
       if (isBridged && !gateways.every((each) => this.ipcache.sources.host.includes(each)))
         this.#updateAddresses();
       this.hostRouting.update();
-      this.endpoints.activate(key, owner);
+      const [container, subjects] = [owner.containerId, [...ownerIdentities(owner)]];
+      const holder = { container, subjects, number: this.endpoints.containerNumber(key, container) };
+      this.enforcement.named.attach(key, holder, () => this.endpoints.activate(key, owner));
       if (before?.identity === owner.identity && networksKey(before) !== networksKey(owner))
         this.enforcement.refresh();
     } finally {
@@ -353,6 +362,7 @@ export class Datapath {
     this.ports.unpublish(key);
     const endpoint = this.endpoints.remove(key);
     if (endpoint === undefined) return;
+    this.enforcement.named.detach(key);
     for (const identity of ownerIdentities(endpoint.owner)) this.#releaseIdentity(identity);
     this.#sweeps.soon(endpoint.addresses);
     // netfilter's entries for a bridge are Docker's, and the container may go on without weir.
@@ -495,7 +505,7 @@ export class Datapath {
       native: this.#options.nativeCidrs,
       host: uniqueAddresses(this.floating.exclude(addresses)),
     });
-    this.enforcement.updateSite();
+    this.enforcement.named.updateSite();
   }
 }
 

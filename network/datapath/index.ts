@@ -92,3 +92,7 @@ export { enableForwarding } from './endpoint/forwarding.ts';
 export { ADMITTED, type BridgePort, BridgePorts, releasePort } from './endpoint/bridge-ports.ts';
 export { randomMac } from './endpoint/table.ts';
 export { isOnWeirNetwork } from './endpoint/table.ts';
+export { connectToDocker, DOCKER_DNS, openToDocker } from './proxy/docker-sockets.ts';
+export { RedirectSockets, wrapDatagrams } from './proxy/redirect-sockets.ts';
+export { takeUnanswered } from './proxy/unanswered.ts';
+export { encodeName, isMapName, lookUpName } from './service/name-key.ts';

@@ -9,7 +9,7 @@ import type { Maps } from '../../bpf/index.ts';
 
 /**
  * The maps that are compared with a copy. The maps of published ports and of the L7 proxy's listeners are missing here,
- * because other code compares them with the data that they are built from.
+ * because other code compares them with the data that they are built from. So are those that the resolver writes.
  */
 const COPIED = [
   ...[
@@ -25,7 +25,7 @@ const COPIED = [
     'claim',
     'checksum',
   ],
-  ...['subnet', 'hostTunnel', 'rings', 'relayed', 'name', 'uplink', 'source', 'proxy', 'direct'],
+  ...['subnet', 'hostTunnel', 'rings', 'relayed', 'name', 'uplink', 'source', 'proxy'],
   ...['node', 'nodeMac', 'nodeKey', 'wireguard'],
 ] as const satisfies readonly (keyof Maps)[];
 

@@ -5,7 +5,7 @@
  */
 import type { Subsystem } from '../../base/core/index.ts';
 import { afterPredecessor, defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
-import { type IdentityAllocator, isCidrIdentity } from '../../base/identity/index.ts';
+import { type IdentityAllocator, isCidrIdentity, isNamedIdentity } from '../../base/identity/index.ts';
 import type { EarlyLoad, SizableMap } from '../../bpf/index.ts';
 import { clusterSubsystem, meshSettingsSubsystem } from '../../cluster/feature.ts';
 import {
@@ -146,20 +146,22 @@ export function networkOwners(
 export const identityLabelsSubsystem = defineSubsystem({
   name: 'labels of identities',
   needs: [identitiesSubsystem, datapathSubsystem],
-  open: (inputs) => ({ labelsOf: (identity: number): string[] => labelsOfIdentity(inputs, identity) }),
+  open: (inputs) => ({
+    labelsOf: (identity: number, address?: string): string[] => labelsOfIdentity(inputs, identity, address),
+  }),
 });
 
 /** Returns the labels of an identity; for a CIDR identity, a `cidr:` label. Empty if it is unknown. */
 export function labelsOfIdentity(
   { identities, datapath }: { identities: Pick<IdentityAllocator, 'get'>; datapath: Datapath },
   identity: number,
+  address?: string,
 ): string[] {
   if (!isCidrIdentity(identity)) {
     const own = identities.get(identity)?.labels;
     return own ?? [...(datapath.overlay.labelsOf(identity) ?? [])];
   }
-  const named = datapath.enforcement.labelsOfNamed(identity);
-  if (named !== undefined) return [...named];
+  if (isNamedIdentity(identity)) return [...datapath.enforcement.labelsOfNamed(identity, address)];
   const range = datapath.ipcache.rangeOf(identity);
   return range === undefined ? [] : [`cidr:${range}`];
 }

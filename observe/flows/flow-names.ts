@@ -7,7 +7,7 @@
  * that the agent reads in one go, without yielding to other work.
  */
 import { labelWithoutCredentials, systemClock } from '../../base/core/index.ts';
-import { RESERVED } from '../../base/identity/index.ts';
+import { isNamedIdentity, RESERVED } from '../../base/identity/index.ts';
 import { dropReason } from '../../bpf/index.ts';
 import type { Ipam } from '../../ipam/index.ts';
 import type { PolicyRevisions } from '../../network/index.ts';
@@ -24,7 +24,7 @@ export interface FlowNameSources {
   /** Returns the identity of an address that no endpoint has. */
   identityAt: (address: string) => number;
   isEncrypted: FlowNames['isEncrypted'];
-  labelsOf: (identity: number) => string[];
+  labelsOf: (identity: number, address?: string) => string[];
   interfaceName: (ifindex: number) => string;
   lastOwner: Ipam['lastOwner'];
   serviceAt: ServiceRegistry['serviceAt'];
@@ -76,6 +76,7 @@ export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions):
     sources.resolved,
     (id) => containers.endpoint(id)?.owner?.containerId,
   );
+  const labelsOf = cachedForBatch((id: number) => sources.labelsOf(id).map(labelWithoutCredentials));
   const isHost = cachedForBatch((address: string) => sources.identityAt(address) === RESERVED.host);
   const defaultDeny = {
     ingress: cachedForBatch((identity: number) => sources.defaultDeny(identity, 'ingress')),
@@ -101,9 +102,9 @@ export function flowNames(sources: FlowNameSources, revisions: PolicyRevisions):
       const last = sources.lastOwner(address);
       return last && { name: last.name, stoppedAt: new Date(last.freedAt).toISOString() };
     },
-    identityLabels: cachedForBatch((identity: number) =>
-      sources.labelsOf(identity).map(labelWithoutCredentials),
-    ),
+    // The addresses of many names share an identity, so their labels depend on the address.
+    identityLabels: (identity, address) =>
+      isNamedIdentity(identity) ? sources.labelsOf(identity, address) : labelsOf(identity),
     ruleLabels: (rule, revision) => revisions.ruleLabels(rule, revision),
     defaultDeny: (identity, direction) => defaultDeny[direction](identity),
     proxyDenial: sources.proxyDenial,

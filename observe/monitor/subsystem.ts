@@ -225,7 +225,7 @@ function monitorNames(
           (found, other) => found ?? other.serviceAt?.(address),
           services.serviceAt(address),
         ),
-      dnsNames: (address) => datapath.enforcement.namesOf(address),
+      dnsNames: (address) => datapath.enforcement.named.namesOf(address),
       defaultDeny: (id, direction) => {
         const { compiled, context } = datapath.enforcement;
         return defaultDenyOrigins(compiled, { id, labels: labelsOf(id) }, direction, context);

@@ -18,7 +18,7 @@ import { RequestWarnings } from '../report/request-warnings.ts';
 import { compile } from '../resolve/compile.ts';
 import type { Direction } from '../resolve/entry.ts';
 import { selectorName } from '../resolve/dns-name.ts';
-import { METADATA } from '../resolve/metadata.ts';
+import { METADATA } from '../resolve/metadata-addresses.ts';
 import type { EgressItem, IngressItem, Rule } from '../rule.ts';
 import { ALLOW_LABEL } from './allows.ts';
 import { PLACE_LABEL, placeRules, withQuicDenials } from './denied-places.ts';

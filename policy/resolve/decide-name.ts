@@ -7,11 +7,12 @@ import { mayLeadInside } from '../declared/egress-deny.ts';
 import { isProtectRule } from '../protected-rules.ts';
 import { passesOtherProtocols } from '../requests/server-name.ts';
 import { listClaims, highest, satisfies } from './authentication.ts';
-import type { CompiledPolicy, CompiledRule } from './compiled-policy.ts';
+import type { CompiledPolicy } from './compiled-policy.ts';
 import { allowsDns, decide, type Query } from './decide.ts';
 import { selectsName } from './dns-name.ts';
 import { DNS_PORT, entryCovers, PEER_ANY, PEER_DNS } from './entry.ts';
 import { type Peer, type PolicyContext, classifyPeer } from './isolation.ts';
+import type { LookupDenial } from './lookup-denial.ts';
 import { decideFilter } from './request-entry.ts';
 import { resolve, SubjectPolicy } from './resolve.ts';
 
@@ -122,37 +123,15 @@ export function acceptsQuery(
   return decide(entries, { ...query, direction: 'ingress' }).verdict === 'allow';
 }
 
-/** Returns a function that finds the number of the rule which refuses an endpoint's queries for a name; 0 for none. */
-export function nameDenials(
-  policy: CompiledPolicy,
-  subject: Peer,
-  context: PolicyContext,
-): (name: string) => number {
-  return ruleFinder(
-    new SubjectPolicy(policy, subject, [], context),
-    ({ rule }) => rule.denies?.isWhole === true,
-  );
-}
-
-/**
- * Returns a function that finds the number of a rule which denies an endpoint a port of a name, and can recognise the name
- * there only by its address; 0 for none.
- */
-export function addressDenials(
-  policy: CompiledPolicy,
-  subject: Peer,
-  context: PolicyContext,
-): (name: string) => number {
-  return ruleFinder(
-    new SubjectPolicy(policy, subject, [], context),
-    ({ rule }) => rule.denies?.needsAddress === true && mayLeadInside(rule),
-  );
-}
-
-function ruleFinder(
-  { rules }: SubjectPolicy,
-  counts: (rule: CompiledRule) => boolean,
-): (name: string) => number {
-  const counted = rules.filter(counts);
-  return (name) => counted.find(({ rule }) => selectsName(rule.denies?.site.name ?? '', name))?.number ?? 0;
+/** Returns the denials in an endpoint's rules that refuse its queries, or keep answers from it. */
+export function lookupDenials({ rules }: SubjectPolicy): LookupDenial[] {
+  return rules.flatMap(({ rule, number }) => {
+    if (rule.denies === undefined) return [];
+    const { site, isWhole, needsAddress } = rule.denies;
+    const denial = { selector: site.name, rule: number };
+    return [
+      ...(isWhole ? [{ ...denial, of: 'name' as const }] : []),
+      ...(needsAddress && mayLeadInside(rule) ? [{ ...denial, of: 'address' as const }] : []),
+    ];
+  });
 }

@@ -1,5 +1,5 @@
 /**
- * Lists the addresses of the clouds' metadata services, such as 169.254.169.254. They give the host's credentials to
+ * The clouds' metadata services, such as 169.254.169.254, give the host's credentials to
  * any client, so built-in rules deny them to containers. A deny normally overrides every allow. This file makes the
  * exception: it removes or narrows the built-in rule for a container whose own rules name the address.
  */
@@ -9,22 +9,6 @@ import type { EgressItem, Rewrite, Rule } from '../rule.ts';
 import { enforces } from './compile.ts';
 import { DNS_PORT, entryCovers } from './entry.ts';
 import { EVERY_PORT, itemPortSets } from './item-ports.ts';
-
-/** On Google Cloud and Oracle Cloud, the metadata service is also the DNS server. */
-export const METADATA_DNS = ['169.254.169.254/32', 'fd20:ce::254/128', 'fd00:c1::a9fe:a9fe/128'];
-
-/**
- * Addresses of the metadata services, which give credentials of the host to every client. The first is that of AWS, Azure
- * and most others. The last ones are those of AWS for IPv6, ECS and EKS, and that of Alibaba.
- */
-export const METADATA = [
-  ...METADATA_DNS,
-  'fd00:ec2::254/128',
-  '169.254.170.2/32',
-  '169.254.170.23/32',
-  'fd00:ec2::23/128',
-  '100.100.100.200/32',
-];
 
 /** The TCP ports for credentials. All these services use port 80, which must stay first, and some also use the others. */
 const CREDENTIALS = [80, 443, 8080];

@@ -23,10 +23,27 @@ export class NameSelectors implements Iterable<string> {
 
   /** Returns the selectors that select a DNS name, which is in lower case and has no dot at the end. */
   selecting(name: string): string[] {
-    const labels = name.split('.');
-    const ends = ['', ...labels.map((_, at) => labels.slice(at).join('.'))];
-    return ends
-      .flatMap((end) => [...(this.#byEnd.get(end) ?? [])])
-      .filter((selector) => selectsName(selector, name));
+    const found: string[] = [];
+    this.#some(name, (selector) => void found.push(selector));
+    return found;
+  }
+
+  /** Whether any selector selects such a name. */
+  selects(name: string): boolean {
+    return this.#some(name, () => true);
+  }
+
+  /** Passes each selector of a name to `visit`, until that returns true. This runs for each DNS query. */
+  #some(name: string, visit: (selector: string) => true | undefined): boolean {
+    const visitEnd = (end: string): boolean => {
+      for (const selector of this.#byEnd.get(end) ?? [])
+        if (selectsName(selector, name) && visit(selector)) return true;
+      return false;
+    };
+    if (name !== '' && visitEnd('')) return true;
+    let at = 0;
+    do if (visitEnd(name.slice(at))) return true;
+    while ((at = name.indexOf('.', at) + 1) > 0);
+    return false;
   }
 }

@@ -3,8 +3,16 @@
  * DNS name, but only at public addresses. Otherwise a name that resolves to a private address would open the local
  * network to the container. A "selector" is a DNS name or pattern in a rule, and PUBLIC_NAMES is the one for that `*`.
  */
-import { addressBytes, type Cidr, cidrContains, parseCidr, prefixAround } from '../../base/core/index.ts';
+import {
+  addressBytes,
+  type Cidr,
+  cidrContains,
+  parseCidr,
+  prefixAround,
+  PrefixTable,
+} from '../../base/core/index.ts';
 import { PUBLIC_NAMES } from './dns-name.ts';
+import { METADATA } from './metadata-addresses.ts';
 
 /**
  * The private ranges. 198.18.0.0/15 and the documentation ranges are left out, because names get addresses from them
@@ -27,12 +35,28 @@ const SITE_PREFIX_LENGTH = 48;
 /** NAT64 gateways send these to the IPv4 address in their last bytes (RFC 6052). */
 const TRANSLATED = parseCidr('64:ff9b::/96');
 
+const PRIVATE = new PrefixTable(PRIVATE_RANGES.map(({ text }) => [text, true] as const));
+/** The ranges that a DNS answer can never allow: this host, multicast, link-local addresses and cloud metadata services. */
+const NEVER = [
+  '0.0.0.0/8',
+  '127.0.0.0/8',
+  '169.254.0.0/16',
+  '224.0.0.0/3',
+  '::/127',
+  'fe80::/10',
+  'ff00::/8',
+  ...METADATA,
+];
+
+/** Returns a test of whether a DNS answer can allow an address. `inside` has the CIDRs and addresses of the cluster. */
+export function externalTest(inside: readonly string[]): (address: string) => boolean {
+  const excluded = new PrefixTable([...NEVER, ...inside].map((cidr) => [cidr, true] as const));
+  return (address) => excluded.find(finalAddress(address)) === undefined;
+}
+
 export function isPublicAddress(address: string): boolean {
   const real = finalAddress(address);
-  return (
-    (!real.includes(':') || cidrContains(GLOBAL, real)) &&
-    !PRIVATE_RANGES.some((range) => cidrContains(range, real))
-  );
+  return (!real.includes(':') || cidrContains(GLOBAL, real)) && PRIVATE.find(real) === undefined;
 }
 
 /**
@@ -60,6 +84,8 @@ export function selectorsAt(
 }
 
 /** Returns the IPv4 address inside a NAT64 address, and any other address unchanged. */
-export function finalAddress(address: string): string {
-  return cidrContains(TRANSLATED, address) ? addressBytes(address).subarray(12).join('.') : address;
+function finalAddress(address: string): string {
+  return address.startsWith('64:') && cidrContains(TRANSLATED, address)
+    ? addressBytes(address).subarray(12).join('.')
+    : address;
 }

@@ -13,14 +13,15 @@ import type { HttpRequest, KafkaRequest } from '../requests/request.ts';
 import { passesOtherProtocols, treatName } from '../requests/server-name.ts';
 import { compile } from './compile.ts';
 import type { CompiledPolicy } from './compiled-policy.ts';
-import { isResolvable, nameDenials, resolvableNames, verdictWithoutSecrets } from './decide-name.ts';
+import { isResolvable, lookupDenials, resolvableNames, verdictWithoutSecrets } from './decide-name.ts';
 import { decide, type Query } from './decide.ts';
 import { PUBLIC_NAMES, selectsName } from './dns-name.ts';
+import { findDenial } from './lookup-denial.ts';
 import { contextOf, Identities } from './identities.test-support.ts';
 import type { Peer, PolicyContext, PolicyMode } from './isolation.ts';
 import { isPublicAddress, selectorsAt } from './public-address.ts';
 import { decideFilter } from './request-entry.ts';
-import { resolver } from './resolve.ts';
+import { SubjectPolicy, resolver } from './resolve.ts';
 
 export interface Setup extends Pick<DeclaredSources, 'mode' | 'checksServerNames'> {
   /** The container's identity labels. */
@@ -144,8 +145,9 @@ function resolved(policy: CompiledPolicy, self: Peer, query: Query, context: Pol
   };
   const verdict = verdictWithoutSecrets(policy, self, seen, context);
   if (verdict !== undefined) return verdict === 'deny' ? [] : NAMES;
-  const [lists, denial] = [resolvableNames(policy, self, seen, context), nameDenials(policy, self, context)];
-  return NAMES.filter((name) => isResolvable(lists, name) && denial(name) === 0);
+  const lists = resolvableNames(policy, self, seen, context);
+  const denials = lookupDenials(new SubjectPolicy(policy, self, [], context));
+  return NAMES.filter((name) => isResolvable(lists, name) && findDenial(denials, name, 'name') === 0);
 }
 
 /** What passes on one kind of connection, such as `GET a.io/a`, and the kind of its filter. */
@@ -157,18 +159,15 @@ export interface Passage {
   isChosenByDenial?: boolean;
 }
 
-/** Returns what passes, by connections such as `egress 203.0.113.1 443/6`. */
-export function reach({
-  labels,
-  imported,
-  allows,
-  network,
-  policyMode,
-  sharesFilters,
-  ...sources
-}: Setup): Map<string, Passage> {
+/** Returns the container of a setup, with its rules. */
+export function compiled({ labels, imported, allows, network, policyMode, mode, checksServerNames }: Setup): {
+  self: Peer;
+  policy: CompiledPolicy;
+  context: PolicyContext;
+} {
   const declared = new DeclaredRules({
-    ...sources,
+    mode,
+    ...(checksServerNames !== undefined && { checksServerNames }),
     presets: PRESETS,
     deniesMetadata: true,
     namesOfSecret,
@@ -177,7 +176,13 @@ export function reach({
   });
   const self = { id: 1_000, labels: [...labels, 'weir:network=front'] };
   const policy = compile([...parsePolicy(JSON.stringify(imported), 'f'), ...declared.of(self.labels)]);
-  const [identities, context] = [new Identities(policy.cidrs), contextOf({ mode: policyMode })];
+  return { self, policy, context: contextOf({ mode: policyMode }) };
+}
+
+/** Returns what passes, by connections such as `egress 203.0.113.1 443/6`. */
+export function reach(setup: Setup): Map<string, Passage> {
+  const [{ self, policy, context }, { sharesFilters }] = [compiled(setup), setup];
+  const identities = new Identities(policy.cidrs);
   const targets = targetsOf(policy, identities);
   const peers = [...targets.map(({ peer }) => peer), ...identities.ranges];
   const { entries, requests } = resolver(policy, peers, context, { sharesFilters })(self);

@@ -35,7 +35,7 @@ import {
 import { PUBLIC_NAMES } from './dns-name.ts';
 import { effectiveRules } from './effective-rules.ts';
 import { EndpointIndex } from './endpoint-index.ts';
-import { METADATA_DNS } from './metadata.ts';
+import { METADATA_DNS } from './metadata-addresses.ts';
 import { intersect } from './intersect.ts';
 import {
   type Peer,
@@ -151,14 +151,18 @@ export class PeerIndex {
   readonly endpoints: EndpointIndex;
   /** The identity of each address range, by its CIDR. */
   readonly cidrIds: ReadonlyMap<string, number>;
-  /** Addresses to which DNS names have resolved. */
-  readonly named: readonly Peer[];
+  /** Returns the peers that stand for the addresses in a subject's DNS answers. */
+  readonly namedOf: (subject: number, direction: Direction) => readonly Peer[];
   readonly #matching = new Map<Selector, readonly Peer[]>();
 
-  constructor(endpoints: EndpointIndex, cidrIds: ReadonlyMap<string, number>, named: readonly Peer[] = []) {
+  constructor(
+    endpoints: EndpointIndex,
+    cidrIds: ReadonlyMap<string, number>,
+    namedOf: PeerIndex['namedOf'] = () => [],
+  ) {
     this.endpoints = endpoints;
     this.cidrIds = cidrIds;
-    this.named = named;
+    this.namedOf = namedOf;
   }
 
   /** Returns the endpoints that match a selector. The result is cached, so the endpoints must not change between calls. */
@@ -179,7 +183,7 @@ function toPeerIndex(peers: readonly Peer[] | PeerIndex): PeerIndex {
     cidr === undefined ? [] : [[cidr, range] as const],
   );
   const named = peers.filter((peer) => peer.named !== undefined);
-  const index = new PeerIndex(new EndpointIndex(peers), new Map(ranges), named);
+  const index = new PeerIndex(new EndpointIndex(peers), new Map(ranges), () => named);
   peerIndexes.set(peers, index);
   return index;
 }
@@ -232,7 +236,11 @@ export class SubjectPolicy {
     );
     // The numbers form one word, because a network's name can be a number too.
     const numbers = rules.map(({ number }) => number).join();
-    return [direction, this.#subject.id === RESERVED.init, numbers, ...this.#networks].join(' ');
+    const named = this.#peers
+      .namedOf(this.#subject.id, direction)
+      .map(({ id }) => id)
+      .join();
+    return [direction, this.#subject.id === RESERVED.init, numbers, named, ...this.#networks].join(' ');
   }
 
   /**
@@ -340,7 +348,7 @@ export class SubjectPolicy {
       for (const peer of this.#peers.endpoints) if (this.#sharesNetwork(peer)) ids.add(peer.id);
     if (peers.names.length > 0)
       for (const id of this.namedPeersOf(peers.names, peers.isOnlyPublic)) ids.add(id);
-    this.#addRanges(ids, peers);
+    this.#addRanges(ids, peers, this.#peers.namedOf(this.#subject.id, direction));
     return ids;
   }
 
@@ -376,7 +384,7 @@ export class SubjectPolicy {
   /** Returns the identities of the addresses to which names of these selectors have resolved. */
   namedPeersOf(names: readonly string[], isOnlyPublic = false): number[] {
     const ids: number[] = [];
-    for (const { id, named } of this.#peers.named) {
+    for (const { id, named } of this.#peers.namedOf(this.#subject.id, 'egress')) {
       if (isOnlyPublic && named?.selectors.includes(PUBLIC_NAMES) !== true) continue;
       if (named?.selectors.some((selector) => names.includes(selector))) ids.push(id);
     }
@@ -384,7 +392,7 @@ export class SubjectPolicy {
   }
 
   /** Adds the identities of the CIDRs inside the ranges of an item, without those inside `except`. */
-  #addRanges(ids: Set<number>, spec: PeerSpec): void {
+  #addRanges(ids: Set<number>, spec: PeerSpec, namedPeers: readonly Peer[]): void {
     const nested = (cidr: string): readonly string[] => this.#policy.nested.get(cidr) ?? [];
     for (const { cidr, except } of spec.ranges) {
       const excluded = new Set(except.flatMap(nested));
@@ -392,7 +400,7 @@ export class SubjectPolicy {
         const id = excluded.has(text) ? undefined : this.#peers.cidrIds.get(text);
         if (id !== undefined) ids.add(id);
       }
-      for (const { id, named } of this.#peers.named) {
+      for (const { id, named } of namedPeers) {
         const within = named?.within;
         if (within !== undefined && nested(cidr).includes(within) && !excluded.has(within)) ids.add(id);
       }

@@ -3,7 +3,7 @@
  * that their selector needs: a rule for `app=web` is tested only for endpoints with that label. The functions at the
  * end find which subjects a change can affect, so that only their policy has to be computed again.
  */
-import type { CompiledItem, CompiledPolicy, CompiledRule } from './compiled-policy.ts';
+import type { CompiledItem, CompiledRule } from './compiled-policy.ts';
 import type { Peer } from './isolation.ts';
 import { LabelIndex } from './label-index.ts';
 
@@ -120,26 +120,5 @@ export function rulesNaming(rules: readonly CompiledRule[], endpoint: Peer): Com
       (items.ingress.some(names) ||
         items.egress.some(names) ||
         requires.ingress.length + requires.egress.length > 0),
-  );
-}
-
-/**
- * Returns the rules that can give their subjects policy map entries for `answers`, the identities of addresses from DNS
- * answers. For a subject that none of these rules selects, the addresses are just a part of the world.
- */
-export function rulesNamingAnswers(
-  { rules, nested }: CompiledPolicy,
-  answers: readonly Peer[],
-): CompiledRule[] {
-  const selectors = new Set(answers.flatMap(({ named }) => named?.selectors ?? []));
-  const ranges = new Set(answers.flatMap(({ named }) => named?.within ?? []));
-  const names = ({ peers }: CompiledItem): boolean =>
-    peers.names.some((selector) => selectors.has(selector)) ||
-    peers.ranges.some(({ cidr }) => nested.get(cidr)?.some((inner) => ranges.has(inner)));
-  // A secret has its names outside of the items.
-  return rules.filter(
-    ({ items, rule, isRetired }) =>
-      isRetired !== true &&
-      (items.ingress.some(names) || items.egress.some(names) || rule.secret !== undefined),
   );
 }

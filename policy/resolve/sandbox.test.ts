@@ -4,8 +4,10 @@ import test from 'node:test';
 import { defaultDenyOrigins, proxyDenialOrigins } from '../declared/default-deny.ts';
 import { trace } from '../verdict/trace.ts';
 import { Container } from './container.test-support.ts';
-import { nameDenials } from './decide-name.ts';
+import { lookupDenials } from './decide-name.ts';
 import { PEER_DNS } from './entry.ts';
+import { findDenial } from './lookup-denial.ts';
+import { SubjectPolicy } from './resolve.ts';
 
 const egress = (text: string): string => `container:weir.egress=${text}`;
 const ALL = 'a.io:443 b.io:443 c.io:443';
@@ -163,7 +165,11 @@ test('a denied request is refused although the label allows it, and a denial all
 
 test('only a name that is denied without a port does not resolve', () => {
   const { policy, self, context } = new Container([egress('world'), 'weir:egress-deny=a.io:443, *.b.io']);
-  assert.deepEqual(['a.io', 'x.b.io', 'b.io'].map(nameDenials(policy, self, context)), [0, 3, 0]);
+  const denials = lookupDenials(new SubjectPolicy(policy, self, [], context));
+  assert.deepEqual(
+    ['a.io', 'x.b.io', 'b.io'].map((name) => findDenial(denials, name, 'name')),
+    [0, 3, 0],
+  );
 });
 
 test('an entry explains a connection that no rule allows only if it denies all of that name and port', () => {

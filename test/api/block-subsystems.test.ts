@@ -10,6 +10,7 @@ import { Dropper } from '../../features/block/dropper/dropper.ts';
 import { blockSubsystem, domainsSubsystem } from '../../features/block/feature.ts';
 import { Host } from '../../features/block/host.test-support.ts';
 import { StoredLists } from '../../features/block/stored-lists.ts';
+import { BlockedNames } from '../../features/names/blocked/blocked-names.ts';
 
 type EndPending = (outcome: string, audit: (change: AuditChange) => void) => Promise<boolean>;
 
@@ -21,9 +22,9 @@ async function startAgent(context: TestContext, more: { config?: object; [input:
     context.mock.method(Dropper.prototype, name, dropper[name].bind(dropper));
   mkdirSync(join(host.folder, 'all-hosts'), { recursive: true });
   const storedLists = await StoredLists.open(host.folder);
-  const hooks: { listOf?: ((name: string) => string | undefined) | undefined; endPending?: EndPending } = {};
+  const hooks: { endPending?: EndPending } = {};
   const audited: AuditChange[] = [];
-  const blockedNames = { use: (listOf: typeof hooks.listOf) => (hooks.listOf = listOf) };
+  const blockedNames = new BlockedNames();
   const ofDomains = await domainsSubsystem.open({ storedLists, blockedNames, supervisor } as never);
   const [onChange, onPublished] = [new Listeners(), new Listeners()];
   const block = await blockSubsystem.open({
@@ -49,17 +50,17 @@ async function startAgent(context: TestContext, more: { config?: object; [input:
   const close = async (): Promise<void> => {
     for (const each of [block, ofDomains]) await each.close?.();
   };
-  return { host, block, hooks, audited, add, tasks, close, onChange, onPublished };
+  return { host, block, blockedNames, hooks, audited, add, tasks, close, onChange, onPublished };
 }
 
 test('the DNS servers check names only while a list has domains, and stop when the last one expires', async (context) => {
-  const { host, hooks, add } = await startAgent(context);
-  assert.ok('listOf' in hooks && hooks.listOf === undefined);
+  const { host, blockedNames, add } = await startAgent(context);
+  assert.equal(blockedNames.isActive, false);
   await host.pass();
   await add('ads.test', { seconds: 60 });
-  assert.equal((hooks as { listOf?: (name: string) => string }).listOf?.('x.ads.test'), 'a');
+  assert.deepEqual([blockedNames.isActive, blockedNames.listOf('x.ads.test')], [true, 'a']);
   await host.pass(61);
-  assert.equal(hooks.listOf, undefined);
+  assert.equal(blockedNames.isActive, false);
 });
 
 test('weir policy confirm and rollback end the pending change of a list, and so does its time', async (context) => {

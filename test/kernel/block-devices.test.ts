@@ -328,7 +328,7 @@ describe('block lists', () => {
 
   test('the boot blocks on the former devices before they have addresses, and the cleanup lifts that', async (context) => {
     const host = new Host(context);
-    const folders = { stateDir: host.stateDir, bpffs: host.bpffs.path };
+    const folders = { stateDir: host.stateDir, runDir: host.stateDir, bpffs: host.bpffs.path };
     const lift = async (): Promise<string> => String(await liftLists(folders));
     assert.deepEqual([await loadAtBoot(folders), await lift()], [undefined, '']);
     mkdirSync(join(host.stateDir, 'block'));

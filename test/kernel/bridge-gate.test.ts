@@ -20,6 +20,7 @@ import { gunzipSync } from 'node:zlib';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import {
+  type Datagrams,
   GATE_TABLE,
   gateTables,
   hasClsact,
@@ -38,7 +39,13 @@ import { bridgesFeature } from '../../features/bridges/feature.ts';
 import { Gate } from '../../features/bridges/gate.ts';
 import { requireQueryGate, requireSupport } from '../../features/bridges/requirements.ts';
 import { liftGate, listWaiting } from '../../features/bridges/without-agent.ts';
-import { ADMITTED, detachResolver, DOCKER_DNS, DockerResolvers } from '../../network/datapath/index.ts';
+import {
+  ADMITTED,
+  detachResolver,
+  DOCKER_DNS,
+  DockerResolvers,
+  openToDocker,
+} from '../../network/datapath/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { endpointOf } from '../packets/rig.ts';
 import { web } from '../support/cast.ts';
@@ -107,14 +114,14 @@ function bindIn({ namespace }: Sandbox, port: number): Socket {
 /** Whether a datagram reaches Docker's DNS server in a container. A second one, to another loopback address, ends the wait. */
 async function reachesServer(
   sandbox: Sandbox,
-  open = (): Socket => bindIn(sandbox, CLIENT_PORT),
+  open = (): Datagrams => bindIn(sandbox, CLIENT_PORT),
 ): Promise<boolean> {
   await using server = bindIn(sandbox, SERVER_PORT);
-  await using client = open();
+  const client = open().on('error', () => {});
   const messages = on(server, 'message');
-  for (const address of [DOCKER_DNS, '127.0.0.1'])
-    await new Promise((sent) => client.send(address, SERVER_PORT, address, sent));
+  for (const address of [DOCKER_DNS, '127.0.0.1']) client.send(Buffer.from(address), SERVER_PORT, address);
   const [message] = (await messages.next()).value as [Buffer];
+  client.close();
   return String(message) === DOCKER_DNS;
 }
 
@@ -224,7 +231,7 @@ test('nft loads the gate as it lists it', (context) => {
   assert.ok(isHeldBack(ofLxc));
 });
 
-test("the gate leaves the queries of a waiting container to weir's filters, and lets those of the agent pass", async (context) => {
+test("the gate leaves the queries of a waiting container to weir's filters, and lets those of the resolver pass", async (context) => {
   const [gate, resolvers] = [new Gate(bpffs.path), new DockerResolvers(object.maps)];
   const { sandbox } = second;
   context.after(() => (detachResolver(sandbox.namespace), resolvers.close(), gate.remove()));
@@ -232,7 +239,7 @@ test("the gate leaves the queries of a waiting container to weir's filters, and 
   gate.write();
   resolvers.attach(sandbox.namespace, { endpointId: 1, guarded: 'none' });
   assert.ok(await reachesServer(sandbox));
-  assert.ok(await reachesServer(sandbox, () => resolvers.openDatagrams(sandbox.namespace)));
+  assert.ok(await reachesServer(sandbox, () => openToDocker(resolvers.ownSockets, sandbox.namespace)));
 });
 
 test('a gate that has lost its program for DNS is not intact until it is written again', () => {

@@ -1,8 +1,9 @@
 /** DNS over TCP of containers: the agent answers names of services, and their DNS servers all others. */
 import assert from 'node:assert/strict';
+import { closeSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import test from 'node:test';
-import { DnsRedirect, NameMap } from '../../network/datapath/index.ts';
+import { DnsRedirect, lookUpName, NameMap, RedirectSockets } from '../../network/datapath/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import { Netlink } from '../../base/kernel/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
@@ -46,18 +47,18 @@ async function ask(from: Sandbox, server: string, name: string): Promise<string>
   return received.equals(response(message, WEB)) ? 'web' : received.toString('hex');
 }
 
-async function withProxy(
-  { datapath, nameMap }: { datapath: Datapath; nameMap: NameMap },
-  sandbox: string,
-  work: () => Promise<void>,
-): Promise<void> {
+async function withProxy(datapath: Datapath, sandbox: string, work: () => Promise<void>): Promise<void> {
   const redirect = await DnsRedirect.open(datapath.object);
+  const sockets = new RedirectSockets(datapath.object.maps, `/proc/self/fd/${redirect.namespace}`);
   const proxy = new DnsProxy({
-    resolverOf: () => (name) => nameMap.resolve(name, rig.ownerOf(1).groups),
-    connect: (client, server) => redirect.connect(sandbox, client, server),
-    redirect: (client, isOn) => redirect.set(client, isOn),
+    resolverOf: () => (name) => lookUpName(datapath.object.maps.name, name, rig.ownerOf(1)),
+    connect: (client, server) => sockets.connect(sandbox, client, server),
+    redirect: (client, isOn) => sockets.set(client, isOn),
   });
-  for (const fd of redirect.openListeners()) await proxy.listen({ fd });
+  for (const [fd = -1, ...datagrams] of redirect.families.map((family) => redirect.openSockets(family))) {
+    for (const each of datagrams) closeSync(each);
+    await proxy.listen({ fd });
+  }
   try {
     await work();
   } finally {
@@ -81,7 +82,7 @@ test('the agent answers names of services over TCP while it runs, and policy app
   nameMap.set([{ name: 'web.weir', group: rig.ownerOf(1).network, addresses: [WEB] }]);
   for (let round = 0; round < 2; round++) {
     assert.equal(await ask(client, WORLD, 'web.weir'), 'echo', `without the agent, round ${round}`);
-    await withProxy({ datapath, nameMap }, client.namespace, async () => {
+    await withProxy(datapath, client.namespace, async () => {
       for (const server of [WORLD, WORLD6]) {
         assert.equal(await ask(client, server, 'web.weir'), 'web', server);
         assert.equal(await ask(client, server, 'example.org'), 'echo', server);

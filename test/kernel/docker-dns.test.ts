@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
+import { createSocket } from 'node:dgram';
+import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
@@ -16,13 +18,17 @@ import {
 } from '../../bpf/index.ts';
 import {
   configure,
+  connectToDocker,
   detachResolver,
   DOCKER_DNS,
   DockerResolvers,
+  encodeName,
+  openToDocker,
   type QueryShare,
 } from '../../network/datapath/index.ts';
 import { hasFeature, KernelError, RingBuffer, testRun } from '../../base/kernel/index.ts';
 import { liftLists } from '../../features/block/index.ts';
+import { query as dnsQuery } from '../packets/dns-message.ts';
 import { Packet } from '../support/packet.ts';
 import { Sandbox } from './sandbox.ts';
 import { scratchBpffs } from './scratch.ts';
@@ -80,10 +86,12 @@ const node = (script: string): ReturnType<Sandbox['start']> =>
 const attach = (guarded: QueryShare | 'lists'): void =>
   resolvers.attach(container.namespace, { endpointId: ENDPOINT, guarded });
 
+const takeDatagrams = () => createSocket('udp4').bind({ fd: resolvers.take(container.namespace, 'UDP') });
+
 /** Answers as the agent. Returns a function that ends it. */
 function serve(): () => void {
-  const datagrams = resolvers.takeDatagrams(container.namespace);
-  const server = resolvers.takeConnections(container.namespace);
+  const datagrams = takeDatagrams();
+  const server = createServer().listen({ fd: resolvers.take(container.namespace, 'TCP') });
   datagrams.on('message', (_query, { address, port }) => datagrams.send('agent', port, address));
   server.on('connection', (socket) => socket.end('agent'));
   return () => [datagrams, server].forEach((each) => each.close());
@@ -116,21 +124,25 @@ test('closes the socket if the container has no route to Docker', () => {
   const route = ['unreachable', DOCKER_DNS, 'table', 'local'];
   container.ip('route', 'add', ...route);
   const before = readdirSync('/proc/self/fd').length;
-  assert.throws(() => resolvers.connect(container.namespace), KernelError);
+  assert.throws(() => connectToDocker(resolvers.ownSockets, container.namespace), KernelError);
   assert.equal(readdirSync('/proc/self/fd').length, before);
   container.ip('route', 'delete', ...route);
 });
+
+function askDocker(socket: ReturnType<typeof openToDocker>, query: string): Promise<Buffer> {
+  socket.send(Buffer.from(query), 53, DOCKER_DNS);
+  return new Promise((resolve) => void socket.on('message', resolve));
+}
 
 for (const guarded of ['none', 'tcp', 'all'] as const)
   test(`the agent gets the queries to Docker and reaches Docker itself, with ${guarded} guarded`, async (context) => {
     attach(guarded);
     context.after(serve());
     assert.deepEqual(await answers(), all('agent'));
-    const own = resolvers.openDatagrams(container.namespace);
-    own.send('query', 53, DOCKER_DNS);
-    assert.equal(String(((await once(own, 'message')) as [Buffer])[0]), 'docker');
+    const own = openToDocker(resolvers.ownSockets, container.namespace);
+    assert.equal(String(await askDocker(own, 'query')), 'docker');
     own.close();
-    assert.equal(await text(resolvers.connect(container.namespace)), 'docker');
+    assert.equal(await text(connectToDocker(resolvers.ownSockets, container.namespace)), 'docker');
   });
 
 test('Docker gets the queries again when the agent has closed its sockets, or has removed the guard', async () => {
@@ -148,7 +160,7 @@ test('with blocked domains, queries wait also while an agent starts, until the l
   attach('lists');
   container.run(['bash', '-c', `printf ${QUERY} >/dev/udp/${DOCKER_DNS}/53`]);
   await eventually(() => assert.equal(String(resolvers.takeUnanswered(ENDPOINT)[0]?.query), QUERY));
-  assert.match(String(await liftLists({ bpffs: bpffs.path })), /domains lifted/);
+  assert.match(String(await liftLists({ bpffs: bpffs.path, runDir: bpffs.path })), /domains lifted/);
   assert.deepEqual(await answers(), all('docker'));
 });
 
@@ -173,7 +185,7 @@ test('guarded queries wait for the agent, also those of a socket that has reache
     async () => resolvers.takeUnanswered(ENDPOINT)[0] ?? assert.fail('no query'),
   );
   assert.equal(String(waiting.query), QUERY);
-  const datagrams = resolvers.takeDatagrams(container.namespace);
+  const datagrams = takeDatagrams();
   datagrams.send('late', waiting.client.port, waiting.client.address);
   assert.equal(await next(), 'late');
   datagrams.close();
@@ -184,7 +196,7 @@ test('guarded queries wait for the agent, also those of a socket that has reache
 
 test('a query that the agent has read waits until it is answered', async () => {
   attach('none');
-  const datagrams = resolvers.takeDatagrams(container.namespace);
+  const datagrams = takeDatagrams();
   const client = node(
     `require('dgram').createSocket('udp4', () => process.exit()).send('${QUERY}', 53, '${DOCKER_DNS}')`,
   );
@@ -238,9 +250,40 @@ test("copies Docker's answer over TCP without its length", async () => {
 test('copies no answers while the agent takes the queries, because it reports them itself', async (context) => {
   attach('none');
   context.after(serve());
-  await using own = resolvers.openDatagrams(container.namespace);
-  const ask = (): Promise<unknown> => (own.send(QUERY, 53, DOCKER_DNS), once(own, 'message'));
-  assert.deepEqual(await copiedBy(ask), []);
+  const own = openToDocker(resolvers.ownSockets, container.namespace);
+  context.after(() => own.close());
+  assert.deepEqual(await copiedBy(() => askDocker(own, QUERY)), []);
+});
+
+test('a query that Docker answers itself for a sibling passes the guard, and no other does', async (context) => {
+  const [LIST, OTHER_LIST, GROUP, TXT] = [7, 8, 3, 16];
+  const { names, clients } = resolvers.siblings;
+  for (const name of ['db', 'spread']) names.set({ group: LIST, name: encodeName(name) }, 0);
+  names.set({ group: OTHER_LIST, name: encodeName('foreign') }, 0);
+  clients.set(ENDPOINT, { lists: [1, LIST], groups: [GROUP] });
+  object.maps.name.set({ group: GROUP, name: encodeName('spread') }, { ip4: '10.0.0.1', ip6: '::' });
+  context.after(() => clients.delete(ENDPOINT));
+  attach('all');
+  context.after(serve());
+  const queries = {
+    sibling: dnsQuery('db'),
+    'in capitals': dnsQuery('DB'),
+    'of a type that Docker forwards': dnsQuery('db', { type: TXT }),
+    'with further data': dnsQuery('db', { rest: Buffer.from('secret') }),
+    'of another network': dnsQuery('foreign'),
+    'also on other hosts': dnsQuery('spread'),
+    longer: dnsQuery('db.example'),
+  };
+  const client = node(`
+    const socket = require('dgram').createSocket('udp4');
+    (async () => {
+      for (const [what, { data }] of Object.entries(${JSON.stringify(queries)})) {
+        socket.send(Buffer.from(data), 53, '${DOCKER_DNS}');
+        if (String((await require('events').once(socket, 'message'))[0]) !== 'agent') console.log(what);
+      }
+      socket.close();
+    })();`);
+  assert.equal(await text(client.stdout!), 'sibling\nin capitals\n');
 });
 
 test('the guard drops raw packets to Docker that bypass the egress filter', () => {

@@ -259,7 +259,8 @@ const NAMES = { 'a.example': '203.0.113.1', 'b.example': '203.0.113.2' };
 /** Returns the number of web's set of rules on requests for each server, as the programs find it. */
 function setsOfServers({ object: { maps } }: Datapath): (number | undefined)[] {
   return [...Object.values(NAMES), '198.51.100.1'].map((address) => {
-    const { identity } = maps.ipcache.get({ prefixLength: 128, address })!;
+    const named = [...maps.named.entries()].find(([key]) => key.address === address)?.[1];
+    const { identity } = named ?? maps.ipcache.get({ prefixLength: 128, address })!;
     return [...maps.request.entries()].find(([{ peer, port }]) => peer === identity && port === 80)?.[1].far;
   });
 }
@@ -272,7 +273,9 @@ function isMigrating({ object }: Datapath): boolean {
 test('a migration keeps the rules on requests of each domain and range', async () => {
   using bpffs = scratchBpffs();
   const resolve = ({ enforcement }: Datapath): void =>
-    Object.entries(NAMES).forEach(([name, address]) => enforcement.addNames(name, [address]));
+    Object.entries(NAMES).forEach(([name, address]) =>
+      enforcement.named.add(`container-${WEB}`, name, [address]),
+    );
   const first = rig.openDatapath(bpffs.path);
   await rig.adopt(first, [WEB], REQUEST_RULES);
   resolve(first);

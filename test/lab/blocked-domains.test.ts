@@ -16,6 +16,7 @@ import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { Lan } from './lan.ts';
 import type { LabNamespace } from './namespace.ts';
+import { killResolver } from './proxies.ts';
 import { plugIn, scene } from './scene.ts';
 
 const DNS_SERVER = fileURLToPath(new URL('./dns-server.js', import.meta.url));
@@ -72,7 +73,7 @@ test('an imported domain does not resolve, with or without rules, and its except
   writeFileSync(file, `||ads.example^\n@@||${ALLOWED}^\n/banner/\n`);
   const { stdout, stderr } = await host.attemptWeir('block', 'import', file, '--list', 'ads');
   assert.match(stdout, /2 entries \(2 added, 0 removed, 1 skipped\)/);
-  assert.match(stderr, /regular expressions.*DNS over\sHTTPS.*agent is stopped/s);
+  assert.match(stderr, /regular expressions.*DNS over\sHTTPS/s);
   for (const from of ['free', 'ruled']) {
     assert.equal(await results(host, from, BLOCKED.toUpperCase()), 'NXDOMAIN', from);
     assert.equal(await results(host, from, ALLOWED), 'NOERROR', from);
@@ -139,7 +140,7 @@ test.long('a container that joins a bridge without an agent resolves no blocked 
   const { stdout } = await host.attemptIn('joiner', ...debianProgram('dig', BLOCKED, '+tries=1', '+time=1'));
   await host.agent();
   assert.equal(joined.code, 0, joined.stderr);
-  assert.match(stdout, /no servers could be reached/);
+  assert.match(stdout, /no servers could be reached|NXDOMAIN/);
   await eventually(async () => assert.equal(await results(host, 'joiner', ALLOWED), 'NOERROR'));
 });
 
@@ -179,6 +180,11 @@ test.long('with blocked domains, queries without rules wait for the next agent',
   assert.equal(await askOnce(host, ALLOWED, 30), 'NOERROR');
 
   await host.killAgent();
+  assert.deepEqual(
+    [await askOnce(host, BLOCKED, 30), await askOnce(host, ALLOWED, 30)],
+    ['NXDOMAIN', 'NOERROR'],
+  );
+  await killResolver(host);
   const waiting = Promise.all([BLOCKED, ALLOWED].map((name) => askOnce(host, name, 60)));
   const meanwhile = await askOnce(host, BLOCKED, 1);
   await host.agent();

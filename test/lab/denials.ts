@@ -183,7 +183,7 @@ export async function isDenied(host: LabHost, from: From, address: string, port 
 /** Returns whether a container's query for a name gets an error, instead of an address or no answer. */
 export async function isNameRefused(host: LabHost, from: string, name: string): Promise<boolean> {
   const { stdout } = await host.attemptIn(from, 'nslookup', '-type=a', '-timeout=30', name);
-  return /REFUSED|NXDOMAIN/.test(stdout) && !/^Name:/m.test(stdout);
+  return /REFUSED|NXDOMAIN|SERVFAIL/.test(stdout) && !/^Name:/m.test(stdout);
 }
 
 /**

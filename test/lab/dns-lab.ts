@@ -12,6 +12,7 @@ import { Lan } from './lan.ts';
 import { lab } from './lab-test.ts';
 import type { Lab } from './lab-test.ts';
 import { startDnsServers } from './named-servers.ts';
+import { pidsOfResolver } from './proxies.ts';
 
 export const HOST = '192.168.85.1';
 export const SERVERS = { bind: '192.168.85.2', unbound: '192.168.85.3', dnsmasq: '192.168.85.4' };
@@ -102,13 +103,18 @@ export function dnsLab(
   return { test: shared.test, queries: () => queries() };
 }
 
-/** Returns the CPU time in clock ticks (10 ms) and the memory in MiB that the agent uses. */
-function usage({ agentPid }: LabHost): { ticks: number; memory: number } {
-  const fields = readFileSync(`/proc/${agentPid}/stat`, 'utf8').split(') ')[1]!.split(' ').map(Number);
-  return { ticks: fields[11]! + fields[12]!, memory: fields[21]! >> 8 };
+/** Returns the CPU time in clock ticks (10 ms) and the memory in MiB that the agent and the resolver use. */
+function usage(host: LabHost): { ticks: number; memory: number } {
+  const sum = { ticks: 0, memory: 0 };
+  for (const pid of [host.agentPid, ...pidsOfResolver(host)]) {
+    const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ').map(Number);
+    sum.ticks += fields[11]! + fields[12]!;
+    sum.memory += fields[21]! >> 8;
+  }
+  return sum;
 }
 
-/** Sends 500 queries per second. Asserts that each is answered with little memory, and returns what the agent has used. */
+/** Sends 500 queries per second. Asserts that each is answered with little memory, and returns what weir has used. */
 export async function loadDns(host: LabHost, seconds: number): Promise<string> {
   const before = usage(host);
   const docker = ['docker', '-H', `unix://${host.dockerSocket}`, 'exec', 'bind'];

@@ -13,6 +13,7 @@ import { DRIVERS } from './driver.ts';
 import { CHECKOUT, LabHost } from './host.ts';
 import { Lan } from './lan.ts';
 import { lab } from './lab-test.ts';
+import { killResolver } from './proxies.ts';
 import { run, until } from './run.ts';
 
 const DNS_SERVER = fileURLToPath(new URL('./dns-server.js', import.meta.url));
@@ -129,10 +130,11 @@ async function assertNoFailure(
 }
 
 restarts.test(
-  'no lookup fails while the agent restarts, with and without a service manager',
+  'no lookup fails while agent and resolver restart, with and without a service manager',
   (host, context) =>
     assertNoFailure(host, context, async (recovered) => {
       await host.killAgent();
+      await killResolver(host);
       const agent = host.spawnAgent();
       await agent.ready();
       await recovered();

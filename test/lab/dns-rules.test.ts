@@ -9,7 +9,7 @@ import type { api } from '../../base/core/index.ts';
 import { setPolicy } from './api.ts';
 import { start } from './containers.ts';
 import { isDropped, isNameRefused } from './denials.ts';
-import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
+import { DRIVERS } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { Lan } from './lan.ts';
 import type { LabNamespace } from './namespace.ts';
@@ -59,9 +59,6 @@ after(async () => {
   await segment?.[Symbol.asyncDispose]();
 });
 
-/** For a request that is to time out. */
-const BRIEF = ['-m', '3'];
-
 /** Returns the HTTP status for a URL, or curl's exit code: 6 = name not resolved, 28 = timeout. */
 async function get(host: LabHost, from: string, url: string, ...flags: string[]): Promise<string> {
   const command = ['curl', '-s', '-o', '/dev/null', '-m', '30', '-w', '%{http_code}', ...flags, url];
@@ -91,13 +88,7 @@ names.test.long(
     await host.killAgent();
     const resolve = ['--resolve', `api.example:80:${SERVER}`];
     assert.equal(await get(host, 'bot', 'http://api.example', ...resolve), '404');
-    // dockerd starts a killed plugin again
-    if (PLUGIN_FOLDER === '')
-      assert.equal(
-        await get(host, 'bot', 'http://api.example', ...BRIEF),
-        'exit 28',
-        'queries need the agent',
-      );
+    assert.equal(await get(host, 'bot', 'http://api.example'), '404', 'queries need no agent');
     await host.agent();
     assert.equal(await get(host, 'bot', 'http://api.example', ...resolve), '404');
     assert.equal(await get(host, 'bot', 'http://api.example'), '404');

@@ -174,7 +174,8 @@ names.test.long(
     await host.killAgent();
     assert.equal(await get(host, 'free', 'http://other.example'), '404');
     assert.equal(await get(host, 'free', 'http://db'), '200');
-    assert.equal(await get(host, 'bot', 'http://other.example', 3), 'exit 28', 'queries need the agent');
+    assert.equal(await get(host, 'bot', 'http://other.example'), 'exit 6');
+    assert.equal(await get(host, 'bot', 'http://api.example'), '404');
     assert.equal(
       await get(host, 'bot', `http://${SERVER}`),
       '403',

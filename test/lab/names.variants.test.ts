@@ -6,6 +6,7 @@ import { encodeNameEntry, encodeNameKey } from '../../bpf/index.ts';
 import { start } from './containers.ts';
 import type { LabHost } from './host.ts';
 import { create, withNetworks } from './network-tests.ts';
+import { killResolver } from './proxies.ts';
 import { until } from './run.ts';
 import { scene } from './scene.ts';
 
@@ -101,7 +102,9 @@ test.long(
     await host.killAgent();
     for (const container of ['client', 'by-tcp'])
       assert.equal(await get(container, 'http://example.org'), 'outside', `${container} without the agent`);
-    assert.equal(await get('by-tcp', 'http://web.weir'), 'outside', 'names over TCP need the agent');
+    assert.equal(await get('by-tcp', 'http://web.weir'), 'backend', 'names over TCP need no agent');
+    await killResolver(host);
+    assert.equal(await get('by-tcp', 'http://web.weir'), 'outside', 'but they need the resolver');
     await host.agent();
     await until('names resolve again', async () => (await get('by-tcp', 'http://web.weir')) === 'backend');
     server.kill();

@@ -194,8 +194,6 @@ test('a connection is one row with its lookup, and a denial says when it is allo
     browser.page.getByRole('row', { name: new RegExp(`${server}.*with lookup`) }).first();
   await open('view=flows&from=web&verdict=allowed');
   await rowWithLookup('api.example').waitFor();
-  // Before Docker 28, Docker's resolver answers the name of a container here, and that lookup is no flow.
-  if ((await host.dockerdMajor()) >= 28) await rowWithLookup('shop/db').waitFor();
   assert.ok(await isNameRefused(host, WEB, 'backup.example'));
   await decide(host, 'allow', 'denied shop/web backup.example 443/tcp');
   await open('view=flows&search=backup.example');

@@ -21,6 +21,7 @@ import {
   startService,
   startSites,
 } from './protect-lab.ts';
+import { killResolver } from './proxies.ts';
 import { scene } from './scene.ts';
 
 const [WEB, DB, network] = ['shop-web-1', 'shop-db-1', 'protected'];
@@ -64,6 +65,26 @@ test('--enforce allows only what was seen', async (host) => {
   assert.ok(await isNameRefused(host, WEB, 'ads.example'));
   assert.ok(await isNameRefused(host, DB, 'new.example'));
   await entryId(host, 'denied shop/db new.example 443/tcp');
+});
+
+test('a new replica resolves and reaches its names while the agent is frozen, and the resolver is replaced', async (host) => {
+  const labels = ['com.docker.compose.project=shop', 'com.docker.compose.service=web'];
+  await start(host, 'shop-web-2', { network, labels });
+  assert.ok(await isDropped(host, 'shop-web-2', PUBLIC), 'only the first replica has resolved this address');
+  await killResolver(host);
+  await fetches(host, WEB, 'api.example');
+  process.kill(host.agentPid, 'SIGSTOP');
+  try {
+    await fetches(host, 'shop-web-2', 'db', 'api.example', 'backup.example:443');
+    assert.match(
+      (await host.attemptIn('shop-web-2', 'nslookup', '-type=a', 'late.example')).stdout,
+      /SERVFAIL/,
+    );
+  } finally {
+    process.kill(host.agentPid, 'SIGCONT');
+  }
+  await entryId(host, 'denied shop/web late.example 443/tcp');
+  await remove(host, 'shop-web-2');
 });
 
 test('a TLS client without an SNI reaches a learned name, and one with another SNI does not', async (host) => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { testRun } from '../../base/kernel/index.ts';
 import { answerQuery } from '../../features/names/index.ts';
-import { NameMap } from '../../network/datapath/index.ts';
+import { lookUpName } from '../../network/datapath/index.ts';
 import { type Cast, CASTS } from '../support/cast.ts';
 import { readFrame } from '../support/frame.ts';
 import { isLong } from '../support/long.ts';
@@ -97,7 +97,6 @@ test(`the datapath and the proxy answer exactly the valid queries among ${MESSAG
       isSix ? { ip4: '0.0.0.0', ip6: ip4 } : { ip4, ip6 },
     );
   }
-  const names = new NameMap(rig.maps.name);
   const count = { answered: 0, forwarded: 0 };
   for (let i = 0; i < MESSAGES; i++) {
     const cast = CASTS[i % 2 === 0 ? 0 : 1];
@@ -110,7 +109,7 @@ test(`the datapath and the proxy answer exactly the valid queries among ${MESSAG
     if (!data.equals(expected)) assert.deepEqual(readFrame(data), readFrame(expected), what);
     assert.ok(data.equals(expected), what);
     if (message.length <= MAX_MESSAGE) {
-      const overTcp = answerQuery(message, (name) => names.resolve(name, [GROUP]));
+      const overTcp = answerQuery(message, (name) => lookUpName(rig.maps.name, name, { groups: [GROUP] }));
       assert.deepEqual(overTcp, responseTo(message, NAMES), `over TCP, ${what}`);
     }
     count[isAnswered ? 'answered' : 'forwarded'] += 1;

@@ -56,7 +56,13 @@ export function simulateDatapath({
   maps.config.set(0, EMPTY_CONFIG);
   const policyMap = new PolicyMap(maps, supervisor);
   const ipcache = new Ipcache(maps.ipcache);
-  const enforcement = new Enforcement({ policyMap, ipcache, cidrs: new CidrIdentities(), context });
+  const enforcement = new Enforcement({
+    policyMap,
+    ipcache,
+    namedMap: maps.named,
+    cidrs: new CidrIdentities(),
+    context,
+  });
   enforcement.addIdentity(RESERVED.init, ['reserved:init']);
   const endpoints = new EndpointTable({
     devices: DEVICES,

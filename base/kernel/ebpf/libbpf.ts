@@ -148,11 +148,12 @@ const LIBC = {
   send: 'long send(int fd, const void *bytes, size_t size, int flags)',
   recv: 'long recv(int fd, void *bytes, size_t size, int flags)',
   sendmsg: 'long sendmsg(int fd, const void *message, int flags)',
+  recvmsg: 'long recvmsg(int fd, void *message, int flags)',
   sendmmsg: 'int sendmmsg(int fd, void *messages, uint32_t count, int flags)',
   recvmmsg: 'int recvmmsg(int fd, void *messages, uint32_t count, int flags, void *timeout)',
   accept4: 'int accept4(int fd, void *address, void *size, int flags)',
   poll: 'int poll(void *descriptors, unsigned long count, int timeout)',
-  syscall: 'long syscall(long number, long first, long second)',
+  syscall: 'long syscall(long number, long first, long second, const void *third)',
 } as const;
 
 /** Functions of libc that Node does not provide. They return -1 on error; see `lastErrno`. */
@@ -183,11 +184,12 @@ export interface Libc {
   send(fd: number, bytes: Buffer, size: number, flags: number): number;
   recv(fd: number, bytes: Buffer, size: number, flags: number): number;
   sendmsg(fd: number, message: Buffer, flags: number): number;
+  recvmsg(fd: number, message: Buffer, flags: number): number;
   sendmmsg(fd: number, messages: Buffer, count: number, flags: number): number;
   recvmmsg(fd: number, messages: Buffer, count: number, flags: number, timeout: null): number;
   accept4(fd: number, address: null, size: null, flags: number): number;
   poll(descriptors: Buffer, count: number, timeout: number): number;
-  syscall(number: number, first: number, second: number): number;
+  syscall(number: number, first: number, second: number, third: Bytes): number;
 }
 
 /** C functions. Each can also run on a worker thread. */

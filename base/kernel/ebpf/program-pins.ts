@@ -27,7 +27,7 @@ export interface ProgramPinsOptions {
  * Returns the kernel's ID of a map, or undefined if no map is pinned at the path. The kernel does not reuse an ID until
  * the next boot, so a map that was created again has another one.
  */
-function mapId(map: string | number): number | undefined {
+export function mapId(map: string | number): number | undefined {
   const fd = typeof map === 'number' ? map : openPinned(map, 'map');
   if (fd === undefined) return undefined;
   const info = Buffer.alloc(8);

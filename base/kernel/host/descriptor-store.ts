@@ -3,13 +3,13 @@
  * systemd keeps a stored connection open when this process ends. See sd_listen_fds(3) and sd_notify(3). The plugin
  * socket stores its connections there, so that Docker's calls survive a restart of the agent.
  */
-import { lastErrno, libc, writePointer } from '../ebpf/libbpf.ts';
+import { lastErrno, libc } from '../ebpf/libbpf.ts';
 import { KernelError } from '../failure.ts';
-import { SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET } from '../netlink/socket-address.ts';
+import { SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK } from '../netlink/socket-address.ts';
+import { messageHeader, rightsMessage, unixAddress } from './descriptor-socket.ts';
 
 const FIRST_FD = 3;
 const AF_UNIX = 1;
-const SCM_RIGHTS = 1;
 /** The agent must not wait for a busy systemd. */
 const MSG_DONTWAIT = 0x40;
 
@@ -29,7 +29,7 @@ export function passedDescriptors(environment: NodeJS.ProcessEnv = process.env):
 /** Connects to the service manager's socket, from `$NOTIFY_SOCKET`, and returns the descriptor. Throws KernelError. */
 export function connectToServiceManager(path: string): number {
   const socket = libc().socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-  const address = Buffer.from(`\u0001\0${path.replace(/^@/, '\0')}`); // struct sockaddr_un
+  const address = unixAddress(path.replace(/^@/, '\0'));
   if (libc().connect(socket, address, address.length) < 0)
     throw new KernelError(`connect to ${path}`, lastErrno());
   return socket;
@@ -45,12 +45,7 @@ export class DescriptorStore {
 
   /** Stores a copy of a descriptor. The service manager removes it by itself if the peer closes the connection. */
   add(name: string, fd: number): void {
-    const rights = Buffer.alloc(24); // struct cmsghdr with one descriptor
-    rights.writeBigUInt64LE(20n);
-    rights.writeInt32LE(SOL_SOCKET, 8);
-    rights.writeInt32LE(SCM_RIGHTS, 12);
-    rights.writeInt32LE(fd, 16);
-    this.#send(`FDSTORE=1\nFDNAME=${name}`, rights);
+    this.#send(`FDSTORE=1\nFDNAME=${name}`, rightsMessage([fd]));
   }
 
   remove(name: string): void {
@@ -62,15 +57,6 @@ export class DescriptorStore {
    * without systemd.
    */
   #send(text: string, control: Buffer = Buffer.alloc(0)): void {
-    const bytes = Buffer.from(text);
-    const part = Buffer.alloc(16); // struct iovec
-    writePointer(part, bytes, 0);
-    part.writeBigUInt64LE(BigInt(bytes.length), 8);
-    const message = Buffer.alloc(56); // struct msghdr
-    writePointer(message, part, 16);
-    message.writeBigUInt64LE(1n, 24);
-    if (control.length > 0) writePointer(message, control, 32);
-    message.writeBigUInt64LE(BigInt(control.length), 40);
-    libc().sendmsg(this.#socket, message, MSG_DONTWAIT);
+    libc().sendmsg(this.#socket, messageHeader(Buffer.from(text), control), MSG_DONTWAIT);
   }
 }

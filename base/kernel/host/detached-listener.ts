@@ -6,12 +6,17 @@ import { socketDescriptor } from './peer-credentials.ts';
 
 const F_DUPFD_CLOEXEC = 1030;
 
+/** Returns a second descriptor of an open file. Throws KernelError. */
+export function duplicate(fd: number): number {
+  const copy = libc().fcntl(fd, F_DUPFD_CLOEXEC, 0);
+  if (copy < 0) throw new KernelError('duplicate a descriptor', lastErrno());
+  return copy;
+}
+
 /** Closes the server, and returns a descriptor of its socket, which continues to listen. The caller must close it. */
 export function detachListener(server: Server): number {
   try {
-    const fd = libc().fcntl(socketDescriptor(server as unknown as Socket), F_DUPFD_CLOEXEC, 0);
-    if (fd < 0) throw new KernelError('duplicate a listening socket', lastErrno());
-    return fd;
+    return duplicate(socketDescriptor(server as unknown as Socket));
   } finally {
     server.close();
   }

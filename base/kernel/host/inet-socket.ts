@@ -37,6 +37,7 @@ const REUSE_PORT = [1, 15] as const;
 const SOL_SOCKET = 1;
 const F_DUPFD_CLOEXEC = 1030;
 const HIGH_DESCRIPTOR = 8192;
+const BACKLOG = 511;
 const SO_LINGER = 13;
 const SO_ATTACH_REUSEPORT_CBPF = 51;
 const SO_RCVBUFFORCE = 33;
@@ -71,6 +72,11 @@ export function openAnyAddress(family: Family, port: number, transport: Transpor
 export function openServer(address: string, port: number, transport: Transport): number {
   // SO_REUSEADDR lets TCP bind while closed connections (TIME_WAIT) still use the port.
   return bindServer(address, port, transport, transport === 'TCP' ? [REUSE_ADDRESS] : []);
+}
+
+/** Makes a bound TCP socket queue connections, although no process accepts them yet. Returns its descriptor. */
+export function listening(fd: number): number {
+  return checked(fd, 'listen on a socket', () => libc().listen(fd, BACKLOG) === 0);
 }
 
 function bindServer(

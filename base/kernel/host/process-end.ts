@@ -15,7 +15,7 @@ const PIDFD_OPEN = 434;
  * already ended, or if the kernel refuses to watch it.
  */
 export function watchProcessEnd(pid: number, onEnd: () => void): Disposable {
-  const fd = libc().syscall(PIDFD_OPEN, pid, 0);
+  const fd = libc().syscall(PIDFD_OPEN, pid, 0, null);
   let poll = fd < 0 ? undefined : onReadable(fd, () => (close(), onEnd()));
   function close(): void {
     if (poll === undefined) return;

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Leads the DNS queries of containers on Docker's bridges through the agent (dns/dns-proxy.h). The host reaches servers
- * that Docker or its firewall closes for a container. So the agent forwards a query with the container's address, and it
+ * Leads the DNS queries of containers on Docker's bridges through the resolver (dns/dns-proxy.h). The host reaches servers
+ * that Docker or its firewall closes for a container. So the resolver forwards a query with the container's address, and it
  * enters the bridge at the container's port. The answer is taken there, so the container can neither see nor forge it.
  *
- * These packets have no entry in the connection table. The agent has applied the rules of client and server, and its
+ * These packets have no entry in the connection table. The resolver has applied the rules of client and server, and its
  * socket shows which packets are its own.
  */
 #pragma once
 #include "../dns/dns-proxy.h"
 #include "proxy.h"
 
-/* Whether a container's frame goes where the agent's query would go, and not to a router of the container's choice. */
+/* Whether a container's frame goes where the resolver's query would go, and not to a router of the container's choice. */
 static __noinline int query_is_direct(struct __sk_buff *skb)
 {
 	const struct context *context = context_get();
@@ -30,7 +30,7 @@ static __noinline int query_has_router(struct __sk_buff *skb)
 	return port && eth && (mac_equal(eth->h_dest, port->endpoint.gateway_mac) || port_with_mac(port, eth->h_dest));
 }
 
-/* Delivers a query to the agent if rules or block lists need that. Returns 0, a drop reason or DNS_NOT_ANSWERED. */
+/* Delivers a query to the resolver if rules or block lists need that. Returns 0, a drop reason or DNS_NOT_ANSWERED. */
 static __always_inline int port_dns(struct __sk_buff *skb, struct context *context)
 {
 	int reason;
@@ -41,24 +41,24 @@ static __always_inline int port_dns(struct __sk_buff *skb, struct context *conte
 		if (!proxy_filters(context) || !proxy_may_be_query(skb))
 			return DNS_NOT_ANSWERED;
 	} else if (!query_is_direct(skb)) {
-		/* The agent must neither bypass a VPN gateway nor trust its answers. In audit mode, the query passes. */
+		/* The resolver must neither bypass a VPN gateway nor trust its answers. In audit mode, the query passes. */
 		if (port_is_open(skb->ifindex, DIRECTION_EGRESS) && !proxy_filters(context))
 			return DNS_NOT_ANSWERED;
 		return query_has_router(skb) ? DROP_NOT_ROUTABLE : DROP_STALE_OR_UNROUTABLE;
 	} else if (context->destination.identity == IDENTITY_HOST) {
-		/* The agent does not know which container is behind a port that Docker publishes. */
+		/* The resolver does not know which container is behind a port that Docker publishes. */
 		reason = published_decide();
 		if (reason)
 			return reason;
 	}
 	reason = proxy_require(skb);
-	if (reason != PROXY_AGENT)
+	if (reason != PROXY_RESOLVER)
 		return reason ? reason : DNS_NOT_ANSWERED;
 	bpf_skb_change_type(skb, PACKET_HOST);
 	return proxy_deliver(skb, context);
 }
 
-/* Whether the packet belongs to a query that the agent forwards. `is_answer` says that it is from the server. */
+/* Whether the packet belongs to a query that the resolver forwards. `is_answer` says that it is from the server. */
 static __noinline int query_is_forwarded(struct __sk_buff *skb, __u32 is_answer)
 {
 	const struct context *context = context_get();
@@ -105,7 +105,7 @@ static __noinline int query_is_forwarded(struct __sk_buff *skb, __u32 is_answer)
 	return true;
 }
 
-/* Delivers a server's answer from the client's port to the agent. Returns 0 or a drop reason. */
+/* Delivers a server's answer from the client's port to the resolver. Returns 0 or a drop reason. */
 static __noinline int answer_take(struct __sk_buff *skb)
 {
 	struct context *context = context_get();

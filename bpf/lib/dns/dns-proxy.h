@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Redirects DNS traffic of containers to the agent. In this file, "proxy" is the agent's DNS proxy, not the L7 proxy.
+ * Redirects DNS traffic of containers to weir's resolver. In this file, "proxy" is that process, not the L7 proxy.
  * It listens in a network namespace of its own, in which every address is local, so the packets need no translation.
  * There are three cases.
  *
- * The agent is required for containers whose rules allow DNS names, such as github.com (`proxy_require`). It must see
- * each answer in order to allow the addresses in it. So their queries over UDP and TCP are dropped while the agent is
+ * The resolver is required for containers whose rules allow DNS names, such as github.com (`proxy_require`). It must see
+ * each answer in order to allow the addresses in it. So their queries over UDP and TCP are dropped while the resolver is
  * not running.
  *
- * The agent is optional for DNS over TCP of other containers (`proxy_takes`). The programs answer queries for weir's
- * own names, those in weir_name, only over UDP (dns.h). So new connections to port 53 go to the agent, which answers
- * these names and forwards all other queries. A connection is redirected only while the agent has a socket for it.
- * Connections go directly to their server if the agent is not running, or if the container's networks have no such
+ * The resolver is optional for DNS over TCP of other containers (`proxy_takes`). The programs answer queries for weir's
+ * own names, those in weir_name, only over UDP (dns.h). So new connections to port 53 go to the resolver, which answers
+ * these names and forwards all other queries. A connection is redirected only while the resolver has a socket for it.
+ * Connections go directly to their server if the resolver is not running, or if the container's networks have no such
  * names.
  *
- * While a block list has domains, the agent gets the queries of these other containers over both protocols
+ * While a block list has domains, the resolver gets the queries of these other containers over both protocols
  * (`proxy_filters`). It sends those that are not blocked again from the container's namespace, so policy applies to
- * them as usual. The agent is then required, as in the first case.
+ * them as usual. The resolver is then required, as in the first case.
  */
 #pragma once
 #include "../bridge/maps.h"
@@ -24,7 +24,7 @@
 #include "dns.h"
 #include "unanswered.h"
 
-/* The device to the agent's network namespace. */
+/* The device to the resolver's network namespace. */
 struct proxy {
 	__u32 ifindex; /* 0 = none */
 	__u32 netns;   /* number of the namespace, as seen from the host's */
@@ -33,7 +33,7 @@ struct proxy {
 };
 
 /*
- * @map device and network namespace of the agent's DNS proxy, to which the programs redirect queries | agent | rebuilt
+ * @map device and network namespace of the resolver, to which the programs redirect queries | agent | copied
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
@@ -52,10 +52,10 @@ struct client_port {
 _Static_assert(sizeof(struct client_port) == 24, "the hash covers every byte, padding too");
 
 /*
- * Connections that are not redirected to the agent: those that the agent itself opens from a container's namespace. An
+ * Connections that are not redirected to the resolver: those that the resolver itself opens from a container's namespace. An
  * entry with port 0 stands for all new TCP connections of a client that has too many.
- * @map clients whose DNS traffic is not redirected to the agent's DNS proxy, such as the agent's own sockets in a
- * container | agent | pinned
+ * @map clients whose DNS traffic is not redirected to the resolver, such as the resolver's own sockets in a
+ * container | resolver | pinned
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
@@ -66,9 +66,9 @@ struct {
 } weir_direct SEC(".maps");
 
 /*
- * Connections whose handshake with the agent is not complete. The agent may have no socket for them yet (SYN cookies),
+ * Connections whose handshake with the resolver is not complete. The resolver may have no socket for them yet (SYN cookies),
  * so the last packet of the handshake is redirected by these entries.
- * @map TCP connections to port 53 whose SYN was redirected to the agent's DNS proxy, so that the rest of the handshake
+ * @map TCP connections to port 53 whose SYN was redirected to the resolver, so that the rest of the handshake
  * follows it | programs | pinned
  */
 struct {
@@ -79,8 +79,8 @@ struct {
 } weir_handshake SEC(".maps");
 
 /*
- * Original destinations of redirected UDP queries, which the agent cannot read from its socket.
- * @map client of a UDP query that was redirected to the agent's DNS proxy → the DNS server to which the client has sent
+ * Original destinations of redirected UDP queries, which the resolver cannot read from its socket.
+ * @map client of a UDP query that was redirected to the resolver → the DNS server to which the client has sent
  * it | programs | pinned
  */
 struct {
@@ -96,7 +96,7 @@ static __always_inline bool is_dns_stream(const struct packet *packet)
 }
 
 /*
- * Whether TCP from the packet's source address and this port bypasses the agent. Port 0 stands for all new connections.
+ * Whether TCP from the packet's source address and this port bypasses the resolver. Port 0 stands for all new connections.
  */
 static __always_inline bool proxy_is_direct(const struct packet *packet, __be16 port)
 {
@@ -112,14 +112,14 @@ static __always_inline bool proxy_has_names(const struct context *context)
 {
 	struct dns_buffers *buffers = dns_buffers_get();
 
-	/* the connections of a pod to the cluster's DNS server do not depend on the agent */
+	/* the connections of a pod to the cluster's DNS server do not depend on the resolver */
 	if (!buffers || (context->source.flags & ENDPOINT_POD))
 		return false;
 	__builtin_memset(&buffers->key, 0, sizeof(buffers->key));
 	return name_find(&buffers->key, context->source.groups);
 }
 
-/* Whether the agent checks the container's queries against block lists. Pods use their cluster's DNS server. */
+/* Whether the resolver checks the container's queries against block lists. Pods use their cluster's DNS server. */
 static __always_inline bool proxy_filters(const struct context *context)
 {
 	return (context->config.flags & CONFIG_DNS_FILTER) && !(context->source.flags & ENDPOINT_POD);
@@ -142,7 +142,7 @@ static __always_inline __u32 proxy_tuple(const struct packet *packet, struct bpf
 	return sizeof(tuple->ipv4);
 }
 
-/* Whether to redirect a new connection of a container to port 53. `listens`: the agent has a listening socket. */
+/* Whether to redirect a new connection of a container to port 53. `listens`: the resolver has a listening socket. */
 static __noinline bool proxy_takes_new(struct __sk_buff *skb, __u32 listens)
 {
 	const struct context *context = context_get();
@@ -159,7 +159,7 @@ static __noinline bool proxy_takes_new(struct __sk_buff *skb, __u32 listens)
 	return false;
 }
 
-/* Whether the SYN of the packet's connection was redirected to the agent. */
+/* Whether the SYN of the packet's connection was redirected to the resolver. */
 static __always_inline bool proxy_began(const struct packet *packet)
 {
 	const struct client_port key = { .address = packet->source, .port = packet->tuple.source_port };
@@ -167,7 +167,7 @@ static __always_inline bool proxy_began(const struct packet *packet)
 	return bpf_map_lookup_elem(&weir_handshake, &key);
 }
 
-/* Returns the state of the agent's socket for a packet to port 53, or 0 if there is none. */
+/* Returns the state of the resolver's socket for a packet to port 53, or 0 if there is none. */
 static __noinline __u32 proxy_socket_state(struct __sk_buff *skb)
 {
 	const struct context *context = context_get();
@@ -189,7 +189,7 @@ static __noinline __u32 proxy_socket_state(struct __sk_buff *skb)
 }
 
 /*
- * Whether to redirect a container's TCP packet to port 53: of a new connection, or of one that the agent has accepted.
+ * Whether to redirect a container's TCP packet to port 53: of a new connection, or of one that the resolver has accepted.
  */
 static __always_inline bool proxy_takes(struct __sk_buff *skb, const struct packet *packet)
 {
@@ -199,13 +199,13 @@ static __always_inline bool proxy_takes(struct __sk_buff *skb, const struct pack
 	    proxy_is_direct(packet, packet->tuple.source_port))
 		return false;
 	state = proxy_socket_state(skb);
-	/* a new connection may have the port of one that the agent has closed */
+	/* a new connection may have the port of one that the resolver has closed */
 	if (state && state != BPF_TCP_LISTEN && state != BPF_TCP_TIME_WAIT)
 		return true;
 	return is_later_tcp_segment(packet) ? state && proxy_began(packet) : proxy_takes_new(skb, state);
 }
 
-/* Whether rules contain DNS names for this container, so that only the agent may forward its queries. */
+/* Whether rules contain DNS names for this container, so that only the resolver may forward its queries. */
 static __always_inline bool proxy_is_required(const struct context *context)
 {
 	const struct policy_key key = {
@@ -219,7 +219,7 @@ static __always_inline bool proxy_is_required(const struct context *context)
 	return bpf_map_lookup_elem(&weir_policy, &key);
 }
 
-/* Whether the agent can receive a UDP query. Stores the original destination for it. */
+/* Whether the resolver can receive a UDP query. Stores the original destination for it. */
 static __always_inline bool proxy_takes_datagram(struct __sk_buff *skb, const struct packet *packet,
 						 const struct client_port *key)
 {
@@ -256,7 +256,7 @@ static __noinline bool proxy_may_be_query(struct __sk_buff *skb)
 	       !(header.flags & bpf_htons(DNS_RESPONSE | DNS_OPCODE)) && header.questions == bpf_htons(1);
 }
 
-/* Stores a container's UDP query until it is answered, or deletes the query that the agent's datagram answers. */
+/* Stores a container's UDP query until it is answered, or deletes the query that the resolver's datagram answers. */
 static __noinline int proxy_track(struct __sk_buff *skb, __u32 is_answer)
 {
 	const struct context *context = context_get();
@@ -278,12 +278,12 @@ static __noinline int proxy_track(struct __sk_buff *skb, __u32 is_answer)
 	return 0;
 }
 
-/* Results of `proxy_require`: the packet goes to the DNS server in its header, or to the agent. */
+/* Results of `proxy_require`: the packet goes to the DNS server in its header, or to the resolver. */
 #define PROXY_SERVER 0
-#define PROXY_AGENT -1
+#define PROXY_RESOLVER -1
 
 /*
- * Handles a packet to port 53 that is for the agent. Returns PROXY_AGENT, PROXY_SERVER for the queries that the agent
+ * Handles a packet to port 53 that is for the resolver. Returns PROXY_RESOLVER, PROXY_SERVER for the queries that the resolver
  * itself sends from the container's namespace, or a drop reason.
  */
 static __noinline int proxy_require(struct __sk_buff *skb)
@@ -305,12 +305,12 @@ static __noinline int proxy_require(struct __sk_buff *skb)
 		return PROXY_SERVER;
 	proxy_track(skb, /* is_answer */ false);
 	if (key.protocol)
-		return proxy_takes_datagram(skb, &context->packet, &key) ? PROXY_AGENT : DROP_NO_DNS_PROXY;
+		return proxy_takes_datagram(skb, &context->packet, &key) ? PROXY_RESOLVER : DROP_NO_DNS_PROXY;
 	state = proxy_socket_state(skb);
-	return state ? PROXY_AGENT : DROP_NO_DNS_PROXY;
+	return state ? PROXY_RESOLVER : DROP_NO_DNS_PROXY;
 }
 
-/* Delivers a container's packet to the agent. No policy applies, because nothing leaves the host. */
+/* Delivers a container's packet to the resolver. No policy applies, because nothing leaves the host. */
 static __always_inline int proxy_deliver(struct __sk_buff *skb, struct context *context)
 {
 	struct ethhdr *eth = HEADER_AT(skb, 0, struct ethhdr);
@@ -326,7 +326,7 @@ static __always_inline int proxy_deliver(struct __sk_buff *skb, struct context *
 	return 0;
 }
 
-/* Delivers the agent's packet, which has the server's address as its source, to the container. */
+/* Delivers the resolver's packet, which has the server's address as its source, to the container. */
 static __always_inline int proxy_reply(struct __sk_buff *skb, struct context *context)
 {
 	const struct endpoint *endpoint = bpf_map_lookup_elem(&weir_endpoint, &context->packet.destination);

@@ -4,9 +4,9 @@
 
 #define RESOLVER_ADDRESS bpf_htonl(0x7f00000b) /* 127.0.0.11 */
 /*
- * The value of tc_index in the agent's packets. No socket option sets this field, and packets that skip the egress
+ * The value of tc_index in the resolver's packets. No socket option sets this field, and packets that skip the egress
  * filter lack it.
  */
-#define AGENT_MARK 0x7765
+#define OWN_MARK 0x7765
 /* The value of tc_index in the other queries, once the ingress filter has decided on them. */
 #define FILTERED_MARK 0x7766

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * The agent has to see the DNS traffic of containers: to enforce rules that allow names such as github.com, and to show
+ * weir has to see the DNS traffic of containers: to enforce rules that allow names such as github.com, and to show
  * names in flows. But a container queries Docker's DNS server at 127.0.0.11, inside its own network namespace, and
  * Docker may forward the query from the host's namespace. Then no packet passes the container's veth pair, where the
  * datapath runs.
  *
- * So tc filters run on the container's loopback device. While the agent has sockets in that namespace, they pass the
+ * So tc filters run on the container's loopback device. While the resolver has sockets in that namespace, they pass the
  * queries to these sockets (`resolver_receive`). Otherwise they let Docker answer, and copy its answers to the agent
  * (`resolver_send`). A "guarded" query must not reach Docker's server, because the container has DNS rules.
+ * Queries for the names of its siblings always reach that server (siblings.h).
  *
  * Docker listens on random ports, to which netfilter redirects port 53 before the filters see a packet. netfilter would
- * undo a change of the destination, so packets are assigned to the agent's sockets as they are.
+ * undo a change of the destination, so packets are assigned to the resolver's sockets as they are.
  *
  * The tc class ID of the filters is the ID of an endpoint of the container. The programs have nothing else to identify
  * the namespace by.
@@ -24,19 +25,20 @@
 #include <linux/tcp.h>
 #include <linux/udp.h>
 #include "marks.h"
+#include "siblings.h"
 #include "unanswered.h"
 
-/* The port of the agent's sockets. Clients never get a port this low at random, and no service uses it. */
-#define AGENT_PORT 253
+/* The port of the resolver's sockets. Clients never get a port this low at random, and no service uses it. */
+#define OWN_PORT 253
 #define FIRST_RANDOM_PORT 1024
 #define IP_FRAGMENTED bpf_htons(0x3fff)
 #define TCP_DNS_PREFIX 2 /* the length of a message */
 
 /*
- * The agent's sockets in containers, and the connections that they accept. Only the agent can add one, and the kernel
+ * The resolver's sockets in containers, and the connections that they accept. Only weir can add one, and the kernel
  * removes it when the socket is closed.
- * @map marks the agent's own DNS sockets inside containers, so that the programs can tell them from the container's
- * sockets | agent | until the socket closes
+ * @map marks the resolver's own DNS sockets inside containers, so that the programs can tell them from the container's
+ * sockets | agent and resolver | until the socket closes
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_SK_STORAGE);
@@ -87,34 +89,34 @@ static __always_inline bool local_parse(struct __sk_buff *skb, struct local_pack
 	return true;
 }
 
-/* Whether a socket in this namespace belongs to the agent. */
-static __always_inline bool is_agent(struct bpf_sock *socket)
+/* Whether a socket in this namespace belongs to the resolver. */
+static __always_inline bool is_own(struct bpf_sock *socket)
 {
 	return socket && bpf_sk_storage_get(&weir_own_socket, socket, 0, 0);
 }
 
-/* Returns the agent's socket for queries of this protocol, which the caller must release, or NULL. */
-static __always_inline struct bpf_sock *agent_find(struct __sk_buff *skb, __u8 protocol)
+/* Returns the resolver's socket for queries of this protocol, which the caller must release, or NULL. */
+static __always_inline struct bpf_sock *own_find(struct __sk_buff *skb, __u8 protocol)
 {
 	struct bpf_sock_tuple tuple = {};
 	struct bpf_sock *socket;
 
 	tuple.ipv4.daddr = RESOLVER_ADDRESS;
-	tuple.ipv4.dport = bpf_htons(AGENT_PORT);
+	tuple.ipv4.dport = bpf_htons(OWN_PORT);
 	if (protocol == IPPROTO_TCP)
 		socket = bpf_sk_lookup_tcp(skb, &tuple, sizeof(tuple.ipv4), BPF_F_CURRENT_NETNS, 0);
 	else
 		socket = bpf_sk_lookup_udp(skb, &tuple, sizeof(tuple.ipv4), BPF_F_CURRENT_NETNS, 0);
-	if (!socket || is_agent(socket))
+	if (!socket || is_own(socket))
 		return socket;
 	bpf_sk_release(socket);
 	return 0;
 }
 
-/* Assigns a packet to the agent's socket. Returns false if there is none. */
-static __always_inline bool agent_take(struct __sk_buff *skb, __u8 protocol)
+/* Assigns a packet to the resolver's socket. Returns false if there is none. */
+static __always_inline bool own_take(struct __sk_buff *skb, __u8 protocol)
 {
-	struct bpf_sock *socket = agent_find(skb, protocol);
+	struct bpf_sock *socket = own_find(skb, protocol);
 	long error;
 
 	if (!socket)
@@ -124,8 +126,8 @@ static __always_inline bool agent_take(struct __sk_buff *skb, __u8 protocol)
 	return !error;
 }
 
-/* Whether a TCP packet belongs to a connection with the agent, or to one that has ended. */
-static __always_inline bool agent_has_connection(struct __sk_buff *skb, struct local_packet *packet)
+/* Whether a TCP packet belongs to a connection with the resolver, or to one that has ended. */
+static __always_inline bool own_has_connection(struct __sk_buff *skb, struct local_packet *packet)
 {
 	struct bpf_sock *socket;
 	bool has;
@@ -134,20 +136,20 @@ static __always_inline bool agent_has_connection(struct __sk_buff *skb, struct l
 	if (!socket)
 		return false;
 	if (socket->state == BPF_TCP_NEW_SYN_RECV)
-		has = is_agent(bpf_get_listener_sock(socket));
+		has = is_own(bpf_get_listener_sock(socket));
 	else
-		has = socket->state == BPF_TCP_TIME_WAIT || is_agent(bpf_sk_fullsock(socket));
+		has = socket->state == BPF_TCP_TIME_WAIT || is_own(bpf_sk_fullsock(socket));
 	bpf_sk_release(socket);
 	return has;
 }
 
-/* The protocols that only the agent may use to reach Docker's server: none, TCP, or all. */
+/* The protocols that only the resolver may use to reach Docker's server: none, TCP, or all. */
 enum guard { GUARD_NONE, GUARD_TCP, GUARD_ALL };
 
 /*
- * Handles a packet at ingress, and returns the tc action. If the agent has no socket, the packet reaches Docker's
+ * Handles a packet at ingress, and returns the tc action. If the resolver has no socket, the packet reaches Docker's
  * server, unless its protocol is guarded. A guarded packet is dropped instead, because it would bypass the DNS rules.
- * The next agent then finds a UDP query in weir_unanswered, and a TCP client repeats its SYN.
+ * The next resolver then finds a UDP query in weir_unanswered, and a TCP client repeats its SYN.
  */
 static __always_inline int resolver_receive(struct __sk_buff *skb, enum guard guard)
 {
@@ -156,15 +158,17 @@ static __always_inline int resolver_receive(struct __sk_buff *skb, enum guard gu
 	struct addr server;
 	bool is_guarded, is_taken;
 
-	if (skb->tc_index == AGENT_MARK || !resolver_is_at(skb, offsetof(struct iphdr, daddr)))
+	if (skb->tc_index == OWN_MARK || !resolver_is_at(skb, offsetof(struct iphdr, daddr)))
 		return TC_ACT_UNSPEC;
 	skb->tc_index = FILTERED_MARK;
 	if (!local_parse(skb, &packet))
 		return guard == GUARD_ALL ? TC_ACT_SHOT : TC_ACT_UNSPEC;
 	is_guarded = guard == GUARD_ALL || (guard == GUARD_TCP && packet.protocol == IPPROTO_TCP);
-	if (packet.protocol == IPPROTO_TCP && !packet.is_syn && (!is_guarded || agent_has_connection(skb, &packet)))
+	if (packet.protocol == IPPROTO_TCP && !packet.is_syn && (!is_guarded || own_has_connection(skb, &packet)))
 		return TC_ACT_UNSPEC;
-	is_taken = agent_take(skb, packet.protocol);
+	if (packet.protocol == IPPROTO_UDP && is_for_sibling(skb, packet.l4, skb->tc_classid))
+		return TC_ACT_UNSPEC;
+	is_taken = own_take(skb, packet.protocol);
 	if (packet.protocol == IPPROTO_UDP && (is_taken || is_guarded)) {
 		key.client = addr_from4(packet.tuple.ipv4.saddr);
 		key.port = packet.tuple.ipv4.sport;
@@ -175,8 +179,8 @@ static __always_inline int resolver_receive(struct __sk_buff *skb, enum guard gu
 	return is_guarded && !is_taken ? TC_ACT_SHOT : TC_ACT_UNSPEC;
 }
 
-/* Sets the source port of the agent's datagram to 53, which the client has queried. For TCP, netfilter does that. */
-static __always_inline void agent_reply(struct __sk_buff *skb, const struct local_packet *packet)
+/* Sets the source port of the resolver's datagram to 53, which the client has queried. For TCP, netfilter does that. */
+static __always_inline void own_reply(struct __sk_buff *skb, const struct local_packet *packet)
 {
 	struct unanswered_key key = {};
 	const __be16 port = bpf_htons(DNS_PORT);
@@ -204,16 +208,16 @@ static __always_inline bool is_from_resolver(const struct bpf_sock *socket, cons
 	       packet->tuple.ipv4.sport == bpf_htons(DNS_PORT);
 }
 
-/* Copies an answer of Docker's server, unless the agent has taken the query and reports the answer itself. */
+/* Copies an answer of Docker's server, unless the resolver has taken the query and reports the answer itself. */
 static __always_inline void resolver_copy(struct __sk_buff *skb, const struct local_packet *packet)
 {
 	const __u32 start = packet->payload + (packet->protocol == IPPROTO_TCP ? TCP_DNS_PREFIX : 0);
 	struct answer_record *record = answer_record_get();
-	struct bpf_sock *agent = agent_find(skb, IPPROTO_UDP);
+	struct bpf_sock *own = own_find(skb, IPPROTO_UDP);
 	__u64 length;
 
-	if (agent) {
-		bpf_sk_release(agent);
+	if (own) {
+		bpf_sk_release(own);
 		return;
 	}
 	if (!record || start >= skb->len)
@@ -232,7 +236,7 @@ static __always_inline void resolver_copy(struct __sk_buff *skb, const struct lo
 }
 
 /*
- * Handles a packet at egress, where its socket is known. It marks the agent's packets, so that `resolver_receive` lets
+ * Handles a packet at egress, where its socket is known. It marks the resolver's packets, so that `resolver_receive` lets
  * them reach Docker's server, and copies Docker's answers.
  */
 static __always_inline void resolver_send(struct __sk_buff *skb)
@@ -242,11 +246,11 @@ static __always_inline void resolver_send(struct __sk_buff *skb)
 	struct bpf_sock *socket = skb->sk;
 
 	socket = socket ? bpf_sk_fullsock(socket) : 0;
-	skb->tc_index = is_agent(socket) ? AGENT_MARK : 0;
+	skb->tc_index = is_own(socket) ? OWN_MARK : 0;
 	if (!is_reply || !socket || !local_parse(skb, &packet))
 		return;
-	if (skb->tc_index == AGENT_MARK)
-		agent_reply(skb, &packet);
+	if (skb->tc_index == OWN_MARK)
+		own_reply(skb, &packet);
 	else if (is_from_resolver(socket, &packet))
 		resolver_copy(skb, &packet);
 }

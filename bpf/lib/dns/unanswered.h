@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-2-Clause OR GPL-2.0 */
 /*
- * Keeps a restart of the agent from delaying the DNS queries that it handles for containers. A client would repeat a
+ * Keeps a restart of the resolver from delaying the DNS queries that it handles for containers. A client would repeat a
  * lost UDP query only after seconds. So the programs store each such query here, and delete it when its answer passes.
- * After a restart, the new agent process answers the queries that are left: those that arrived while no agent ran, and
+ * After a restart, the new resolver process answers the queries that are left: those that arrived while no resolver ran, and
  * those that the former process had read but not answered.
  */
 #pragma once
@@ -32,7 +32,7 @@ struct unanswered_value {
 };
 
 /*
- * @map DNS queries over UDP that the agent has not answered yet, so that it can answer them after a restart | programs
+ * @map DNS queries over UDP that the resolver has not answered yet, so that it can answer them after a restart | programs
  * | pinned
  */
 struct {

@@ -114,7 +114,8 @@ static __always_inline bool set_is_former(const struct context *context, const s
 {
 	const __u32 *former = bpf_map_lookup_elem(&weir_former, &initiator->identity);
 
-	return former && context->l7.sets.egress == side_set(DIRECTION_EGRESS, *former, responder->identity,
+	return former && context->l7.sets.egress == side_set(DIRECTION_EGRESS, *former,
+							     named_identity(*former, responder->identity),
 							     peer_class(initiator, responder, responder));
 }
 

@@ -15,6 +15,7 @@
 #include "../network/options.h"
 #include "frontends.h"
 #include "host.h"
+#include "named.h"
 
 /* Whether policy denials of this side are only logged (audit mode). */
 static __always_inline bool is_audited(const struct context *context, const struct side *side)

@@ -27,7 +27,7 @@ enum ipcache_flag {
 	IPCACHE_NATIVE = 2,	/* reached without masquerading (the setting `native-cidr`) */
 	IPCACHE_SERVICE = 4,	/* the address of a service */
 	IPCACHE_REMOTE = 8,	/* a container of another host, whose address is `tunnel` */
-	IPCACHE_NAMED = 16,	/* an external address to which a DNS name of the policy has resolved */
+	IPCACHE_NAMED = 16,	/* the address of a DNS name, as the previous release has written it (named.h) */
 	IPCACHE_FLOATING = 32,	/* a floating address: the host's, but only for ping and its own ports */
 	/* with IPCACHE_SERVICE: no route rejects the other ports, so socket.h refuses the host's sockets */
 	IPCACHE_REFUSING = 64,
@@ -61,8 +61,8 @@ struct {
 	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
 	/*
-	 * @limit policy | addresses and prefixes that have an identity, counted together: CIDRs in rules, addresses to
-	 * which allowed DNS names have resolved, and addresses of containers on other hosts | The change that needs
+	 * @limit policy | addresses and prefixes that have an identity, counted together: CIDRs in rules, and
+	 * addresses of containers on other hosts | The change that needs
 	 * another entry is refused (MAP_FULL). | bpf-map-size: ipcache=N
 	 */
 	__uint(max_entries, 65536);

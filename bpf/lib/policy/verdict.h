@@ -149,6 +149,7 @@ static __always_inline int flow_open(struct context *context, enum flow_kind kin
 	if (!context->l7.upstream && context->stack.way == WAY_DIRECT)
 		frontend_adopt();
 	client_resolve(context);
+	named_resolve();
 	entry_begin(context, kind);
 	reason = flow_permit(context);
 	if (reason)
@@ -249,6 +250,7 @@ static __always_inline int flow_continue(struct context *context, struct ct_entr
 		return DROP_MOVED;
 	flow_load(context, entry);
 	client_resolve(context);
+	named_resolve();
 	if (ct_is_valid(entry, context) && !needs_both_ways(entry, context) && !leg_place(context)) {
 		if (context->ct.state == CT_NEW)
 			context->ct.state = CT_ESTABLISHED;
@@ -296,8 +298,10 @@ static __always_inline int flow_continue(struct context *context, struct ct_entr
  */
 static __always_inline int flow_reverse(struct context *context, struct ct_entry *entry)
 {
-	const int reason = flow_decide();
+	int reason;
 
+	named_resolve();
+	reason = flow_decide();
 	if (reason)
 		return reason;
 	if (sets_find())

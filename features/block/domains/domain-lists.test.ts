@@ -3,9 +3,8 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { scratchFolder, stopClock } from '../host.test-support.ts';
-import { EXEMPT } from '../stored-lists.ts';
 import { DomainLists } from './domain-lists.ts';
-import { DomainSet, NEVER } from './domain-set.ts';
+import { DomainSet, EXEMPT, NEVER } from '../../names/index.ts';
 import { tryDomainEntry } from './entry.ts';
 
 function add(lists: DomainLists, list: string, text: string, until = NEVER): Promise<unknown> {

@@ -1,6 +1,6 @@
 /**
  * Holds the domains of this host's block lists, in memory and in files, and decides whether a name is blocked. A file
- * `LIST.domains` has a line of JSON with a checksum, and then the records of domain-set.ts. Older releases ignore it.
+ * `LIST.domains` has a line of JSON with a checksum, and then the records of a `DomainSet`. Older releases ignore it.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -15,33 +15,27 @@ import {
   KeyedLock,
   Listeners,
 } from '../../../base/core/index.ts';
+import {
+  type DomainMatch,
+  DomainSet,
+  EXEMPT,
+  findBlocker,
+  findException,
+  findMatches,
+  NEVER,
+} from '../../names/index.ts';
 import { digestInTurns } from '../in-turns.ts';
 import { saveInFolder } from '../list-files.ts';
-import { EXEMPT, unsavedWarning } from '../stored-lists.ts';
-import { DomainSet, NEVER, type StoredDomain } from './domain-set.ts';
-import { domainText, EXACT, EXCEPTION } from './entry.ts';
+import { unsavedWarning } from '../stored-lists.ts';
+import { domainText } from './entry.ts';
 
 const SUFFIX = '.domains';
-/** The default list of `weir block add`. No exception of a downloaded list lifts its entries. */
-const MANUAL = 'manual';
 /** Expiry is checked at least this often, because the clock can be set. */
 const MAX_PAUSE_MS = 3_600_000;
 
-interface Match extends StoredDomain {
-  list: string;
-}
-
-function toEntry(match: Match): api.BlockEntry {
+function toEntry(match: DomainMatch): api.BlockEntry {
   const expiry = match.until !== NEVER && { expiresAt: new Date(match.until * 1000).toISOString() };
   return { list: match.list, entry: domainText(match), ...expiry };
-}
-
-const isException = ({ list, flags }: Match): boolean => list === EXEMPT || (flags & EXCEPTION) !== 0;
-
-function findException(blocking: Match, matches: readonly Match[]): Match | undefined {
-  return matches.find(
-    (each) => isException(each) && (blocking.list !== MANUAL || [MANUAL, EXEMPT].includes(each.list)),
-  );
 }
 
 async function fileHeader(records: Buffer): Promise<Buffer> {
@@ -58,7 +52,8 @@ async function readSet(path: string): Promise<DomainSet> {
 }
 
 export class DomainLists {
-  readonly onChange = new Listeners();
+  /** Called when `sets` has changed. The change waits for the listeners. */
+  readonly onChange = new Listeners<[], Promise<void>>();
   /** The reasons why files cannot be read, by list. */
   readonly unreadable = new Map<string, string>();
   /** The warnings about failed writes, by list. */
@@ -88,6 +83,11 @@ export class DomainLists {
     return lists;
   }
 
+  /** The domains of all lists, including the exemptions. */
+  get sets(): ReadonlyMap<string, DomainSet> {
+    return this.#sets;
+  }
+
   /** Returns the lists that have domains, without the exemptions. */
   lists(): Map<string, DomainSet> {
     return new Map([...this.#sets].filter(([list]) => list !== EXEMPT));
@@ -101,18 +101,14 @@ export class DomainLists {
     return Array.from(this.get(list), (entry) => toEntry({ ...entry, list }));
   }
 
-  /**
-   * Returns the most specific entry that blocks a name, which is in lower case and has no final dot. If a query for
-   * `alias` has led to the name, the exceptions for `alias` count too.
-   */
-  blocker(name: string, alias = ''): api.BlockEntry | undefined {
-    const matches = [...this.#matches(name), ...this.#matches(alias).filter(isException)];
-    const found = matches.find((each) => findException(each, matches) === undefined);
+  /** Returns the most specific entry that blocks a name, which is in lower case and has no final dot. */
+  blocker(name: string): api.BlockEntry | undefined {
+    const found = findBlocker(this.#sets, name);
     return found && toEntry(found);
   }
 
   check(name: string): api.BlockCheck {
-    const matches = this.#matches(name);
+    const matches = findMatches(this.#sets, name);
     const listed = matches.filter(({ list }) => list !== EXEMPT);
     const result = { address: name, blocked: this.blocker(name) !== undefined, entries: listed.map(toEntry) };
     const lifting = listed[0] && findException(listed[0], matches);
@@ -136,8 +132,7 @@ export class DomainLists {
       if (next.size > 0) this.#sets.set(list, next);
       else this.#sets.delete(list);
       if (this.unreadable.delete(list) || former.size + next.size > 0) {
-        this.onChange.emit();
-        await this.#save(list);
+        await Promise.all([...this.onChange.emit(), this.#save(list)]);
       }
       return { added: next.size + removed - former.size, removed };
     });
@@ -183,22 +178,6 @@ export class DomainLists {
     } catch (error) {
       this.unsaved.set(list, unsavedWarning(list, describeError(error)));
     }
-  }
-
-  /** Returns the current entries for a name, the most specific first. A name without a dot is that of a container. */
-  #matches(name: string): Match[] {
-    const matches: Match[] = [];
-    if (!name.includes('.')) return matches;
-    let at = 0;
-    do {
-      const suffix = name.slice(at);
-      for (const [list, set] of this.#sets)
-        for (const entry of set.named(suffix))
-          if ((at === 0 || (entry.flags & EXACT) === 0) && entry.until * 1000 > Date.now())
-            matches.push({ ...entry, list });
-      at = name.indexOf('.', at) + 1;
-    } while (at > 0);
-    return matches;
   }
 
   #path(list: string): string {

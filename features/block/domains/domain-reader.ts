@@ -5,7 +5,8 @@
  */
 import { isIP } from 'node:net';
 import { invalidList } from '../parse/entry.ts';
-import { type DomainEntry, EXACT, tryDomainEntry, tryName } from './entry.ts';
+import { type DomainEntry, EXACT } from '../../names/index.ts';
+import { tryDomainEntry, tryName } from './entry.ts';
 
 const MAX_LINE = 1 << 20;
 const SHOWN = 50;

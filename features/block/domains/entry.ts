@@ -1,16 +1,6 @@
 /** Parses and prints the domain entries of block lists. */
 import { domainToASCII } from 'node:url';
-
-/** A flag of an entry: it does not include the subdomains. */
-export const EXACT = 1;
-/** A flag of an entry: it keeps other entries from blocking. */
-export const EXCEPTION = 2;
-
-export interface DomainEntry {
-  /** In lower case and in ASCII, without a final dot. */
-  name: string;
-  flags: number;
-}
+import { type DomainEntry, EXACT, EXCEPTION } from '../../names/index.ts';
 
 const MAX_NAME = 253;
 const NAME = /^(?:[\w-]{1,63}\.)*[a-z][a-z\d-]{1,62}$/;

@@ -16,7 +16,7 @@ import {
   policySubsystem,
 } from '../../../network/feature.ts';
 import { monitorSubsystem } from '../../../observe/feature.ts';
-import { dnsSubsystem, learnedNamesSubsystem, proxiedNamesSubsystem } from '../../names/feature.ts';
+import { resolverSubsystem, learnedNamesSubsystem, proxiedNamesSubsystem } from '../../names/feature.ts';
 import { ProxiedNames } from '../../names/index.ts';
 import { notifySubsystem } from '../../notify/feature.ts';
 import { requestPublisher } from '../request-events.ts';
@@ -41,7 +41,7 @@ type Inputs = InputsOf<typeof NEEDS>;
 export const upstreamProxySubsystem = defineSubsystem({
   name: 'upstream proxy',
   needs: NEEDS,
-  precedes: [dnsSubsystem],
+  precedes: [resolverSubsystem],
   open: (inputs): Subsystem => {
     const { config, datapath, learnedNames: names, log, monitor, supervisor } = inputs;
     const { upstreamProxy: url, upstreamProxyCredentials: file, upstreamProxyRange: range } = config;

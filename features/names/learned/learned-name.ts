@@ -18,7 +18,7 @@ export interface LearnedName {
 export interface LearnedNamesOptions {
   /** The file with the entries. A reboot may delete it, because containers then start and resolve names again. */
   path: string;
-  enforcement: Pick<Datapath['enforcement'], 'addNames' | 'removeNames'>;
+  named: Pick<Datapath['enforcement']['named'], 'add' | 'remove'>;
   /** Returns the external addresses to which containers have connections. */
   connected: () => Promise<ReadonlySet<string>>;
   /** Returns the IDs of the running containers. */

@@ -24,18 +24,27 @@ function rig(t: { after: (end: () => void) => void }) {
   };
   /** "NAME ADDRESS" of everything that is allowed. */
   const allowed = new Set<string>();
+  /** The containers that have each of them. */
+  const holders = new Map<string, Set<string>>();
   const open = (): LearnedNames =>
     new LearnedNames({
       path,
-      enforcement: {
-        addNames: (name, addresses) => {
+      named: {
+        add: (container, name, addresses) => {
           if (state.error !== undefined) throw state.error;
           if (allowed.size + addresses.length > state.mapSize)
-            throw new MapFullError('ipcache', 100, ERRNO.ENOSPC);
-          for (const address of addresses) allowed.add(`${name} ${address}`);
+            throw new MapFullError('weir_named', 100, ERRNO.ENOSPC);
+          for (const key of addresses.map((address) => `${name} ${address}`)) {
+            allowed.add(key);
+            holders.set(key, (holders.get(key) ?? new Set<string>()).add(container));
+          }
         },
-        removeNames: (removed) => {
-          for (const { name, address } of removed) allowed.delete(`${name} ${address}`);
+        remove: (removed) => {
+          for (const { container, name, address } of removed) {
+            const key = `${name} ${address}`;
+            holders.get(key)?.delete(container);
+            if (holders.get(key)?.size === 0) allowed.delete(key);
+          }
         },
       },
       connected: () => {
@@ -50,7 +59,13 @@ function rig(t: { after: (end: () => void) => void }) {
   return { state, allowed, open, path };
 }
 
-test('removes only expired names of an address, and none to which a container is connected', async (t) => {
+/** Adds the address 198.51.100.1 of api.example, and writes it to the file. */
+function addSaved(names: LearnedNames, container = 'bot', ttl = 60): void {
+  names.add('api.example', ['198.51.100.1'], ttl, container);
+  names.save();
+}
+
+test('removes only expired names of a container that has ended, also if another one is connected to the address', async (t) => {
   const { state, allowed, open } = rig(t);
   const names = open();
   names.add('short.example', ['198.51.100.1', '198.51.100.2'], 60, 'bot');
@@ -58,7 +73,7 @@ test('removes only expired names of an address, and none to which a container is
   state.now = HOUR_MS;
   state.connected = new Set(['198.51.100.2']);
   await names.collect();
-  assert.deepEqual([...allowed], ['short.example 198.51.100.2', 'long.example 198.51.100.1']);
+  assert.deepEqual([...allowed], ['long.example 198.51.100.1']);
 });
 
 test('an address stays allowed as long as a container that has resolved it runs', async (t) => {
@@ -117,17 +132,17 @@ test('an address stays allowed for the whole time to live of each answer', async
   assert.deepEqual([...allowed], ['api.example 198.51.100.1']);
 });
 
-test('an expired address stays allowed after a restart until no container is connected to it', async (t) => {
+test('an expired address stays allowed after a restart until its container has ended', async (t) => {
   const { state, allowed, open } = rig(t);
-  open().add('api.example', ['198.51.100.1'], 60, 'bot');
+  addSaved(open());
   allowed.clear();
   state.now = HOUR_MS;
-  state.connected = new Set(['198.51.100.1']);
+  state.running = new Set(['bot']);
   const restarted = open();
   restarted.load();
   await restarted.collect();
   assert.deepEqual([...allowed], ['api.example 198.51.100.1']);
-  state.connected = new Set();
+  state.running = new Set();
   await restarted.collect();
   assert.deepEqual([...allowed], []);
 });
@@ -150,11 +165,11 @@ test('a container cannot fill the maps of the host with addresses', async (t) =>
 test('the file does not grow while the same names are resolved again and again', async (t) => {
   const { state, open, path } = rig(t);
   const names = open();
-  names.add('api.example', ['198.51.100.1'], 60, 'bot');
+  addSaved(names);
   const { size } = statSync(path);
   for (let hour = 1; hour < 100; hour++) {
     state.now = hour * HOUR_MS;
-    names.add('api.example', ['198.51.100.1'], 60, 'bot');
+    addSaved(names);
     await names.collect();
   }
   assert.ok(statSync(path).size < 4 * size);
@@ -164,10 +179,11 @@ test('the file does not grow with containers that have ended while another one i
   const { state, allowed, open, path } = rig(t);
   const names = open();
   state.connected = new Set(['198.51.100.1']);
-  names.add('api.example', ['198.51.100.1'], 60, 'job');
+  state.running = new Set(['job']);
+  addSaved(names, 'job');
   const { size } = statSync(path);
   for (let hour = 1; hour < 100; hour++) {
-    names.add('api.example', ['198.51.100.1'], 60, `job${hour}`);
+    addSaved(names, `job${hour}`);
     state.now = hour * HOUR_MS;
     await names.collect();
   }
@@ -177,7 +193,7 @@ test('the file does not grow with containers that have ended while another one i
 
 test('allows the names that were known before a restart, except for an incomplete line', (t) => {
   const { allowed, open, path } = rig(t);
-  open().add('api.example', ['198.51.100.1'], 60, 'bot');
+  addSaved(open());
   appendFileSync(path, '{"name":"torn.exa');
   allowed.clear();
   open().load();
@@ -213,6 +229,7 @@ test('at the limit of a container, the oldest expired addresses of its largest n
     assert.ok(isAllowed(at), `connected, repeated or newer: ${at}`);
   assert.ok(allowed.has('once.example 198.51.100.1'));
   assert.ok(allowed.size <= 8192);
+  names.save();
   const before = [...allowed];
   allowed.clear();
   open().load();
@@ -248,7 +265,7 @@ test('in a full map, expired addresses of all containers make room', (t) => {
   Object.assign(state, { mapSize: 100, running: new Set(['bot', 'other']) });
   rotate(names, state, 'bucket.example', [0, 100]);
   assert.deepEqual(names.add('api.example', ['198.51.100.1'], 60, 'other'), ['198.51.100.1']);
-  assert.match(names.refused()[0]!.reason, /ipcache/);
+  assert.match(names.refused()[0]!.reason, /weir_named/);
   state.now += 61_000;
   assert.deepEqual(names.add('api.example', ['198.51.100.1'], 60, 'other'), []);
 });
@@ -278,9 +295,9 @@ test('a repeated answer is not written again, and one after an incomplete line i
   appendFileSync(path, '{"name":"torn.exa');
   const names = open();
   names.load();
-  names.add('api.example', ['198.51.100.1'], 60, 'bot');
+  addSaved(names);
   const { size } = statSync(path);
-  names.add('api.example', ['198.51.100.1'], 120, 'bot');
+  addSaved(names, 'bot', 120);
   assert.equal(statSync(path).size, size);
   const restarted = open();
   restarted.load();
@@ -289,14 +306,14 @@ test('a repeated answer is not written again, and one after an incomplete line i
   ]);
 });
 
-test('at its limit, a container can renew its addresses and use those of others, but takes no room from them', (t) => {
+test('at its limit, a container can renew its addresses, but neither uses those of others nor takes room from them', (t) => {
   const { state, open } = rig(t);
   const names = open();
   names.add('old.example', ['198.51.100.1'], 1, 'other');
   state.now = 2_000;
   const addresses = Array.from({ length: 8192 }, (_, at) => `198.18.${at >> 8}.${at & 0xff}`);
   names.add('bucket.example', addresses, 60, 'bot');
-  assert.deepEqual(names.add('old.example', ['198.51.100.1', '198.51.100.2'], 60, 'bot'), ['198.51.100.2']);
+  assert.deepEqual(names.add('old.example', ['198.51.100.1'], 60, 'bot'), ['198.51.100.1']);
   assert.deepEqual(names.add('bucket.example', ['198.18.0.0', '198.19.0.0'], 7200, 'bot'), ['198.19.0.0']);
   assert.deepEqual(names.list().at(-1), {
     name: 'bucket.example',

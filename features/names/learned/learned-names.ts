@@ -4,7 +4,7 @@
  *
  * A rule has a name, but the datapath sees only addresses, so each DNS answer adds its addresses there. An "entry" is
  * one address of one name, as one container has resolved it. The hard part is when to remove it: many programs use an
- * address long after its time to live, and the ipcache (the datapath's map of addresses) has limited space. An entry
+ * address long after its time to live, and the datapath's map of these addresses has limited space. An entry
  * expires ten minutes after its time to live. Even then it stays while a connection uses its address, or while it is
  * among the 1,000 latest expired entries of a running container. Entries are also written to a file and survive a
  * restart of weir, because containers do not repeat their queries.
@@ -33,7 +33,7 @@ const GRACE_MS = 600_000;
 const COLLECT_MS = 60_000;
 const LONGEST_TTL_SECONDS = 86_400;
 /**
- * Addresses that one container can add, so that it cannot fill the ipcache, which all containers share.
+ * Addresses that one container can add, so that it cannot fill the map, which all containers share.
  * @limit DNS | addresses to which one container has resolved the DNS names that its rules allow | weir evicts addresses
  * whose TTL is over and that have no connection. If there are none, the container cannot connect to newly resolved
  * addresses, and `weir status` warns. Allow the server's CIDR instead of its names, or spread the work over several
@@ -51,7 +51,7 @@ const MAX_EXPIRED = 1000;
 const MAX_NAMES = 1000;
 
 export class LearnedNames {
-  /** Called before a container gets an answer for a name. The answer waits for a promise, which must not reject. */
+  /** Called for each answer. One that the proxy needs for intercepting TLS waits for a promise, which must not reject. */
   readonly onAnswer = new Listeners<[name: string], Promise<void> | undefined>();
   readonly #options: LearnedNamesOptions;
   readonly #file: LearnedNamesFile;
@@ -76,7 +76,7 @@ export class LearnedNames {
   load(): void {
     for (const entry of this.#file.read()) {
       this.#set(entry);
-      this.#options.enforcement.addNames(entry.name, [entry.address]);
+      this.#options.named.add(entry.container, entry.name, [entry.address]);
     }
     this.#rewriteFile();
   }
@@ -119,12 +119,12 @@ export class LearnedNames {
     if (added.length === 0) return [];
     let reason = `a container can have ${MAX_PER_CONTAINER} addresses of DNS names that have not expired`;
     try {
-      this.#allow(name, this.#withinLimit(container, added));
+      this.#allow(this.#withinLimit(container, added));
     } catch (error) {
       reason = describeError(error);
     }
     if (this.#entries.size > MAX_PER_CONTAINER * CROWDED) this.#room.watchConnections();
-    const refused = added.filter((entry) => !this.#isAllowed(entry));
+    const refused = added.filter((entry) => !this.has(entry));
     if (refused.length === 0) this.#refused.delete(container, name);
     else if (this.#options.isInRules(name)) this.#refused.add({ ...refused[0]!, reason });
     // No rule has this name, so the missing addresses deny nothing.
@@ -132,18 +132,22 @@ export class LearnedNames {
     return refused.map(({ address }) => address);
   }
 
+  /** Writes the entries of the last calls of `add` to the file. */
+  save(): void {
+    this.#file.flush();
+  }
+
   /** Removes expired addresses that no container needs any more. */
   async collect(): Promise<void> {
     const unused = this.#removableEntries();
     const needsConnections = unused.length > 0 || this.#entries.size > MAX_PER_CONTAINER * CROWDED;
     const connected = needsConnections ? await this.#room.readConnections() : new Set();
-    /** One entry for each address in use, whichever containers have resolved it. */
-    const kept = new Map(
-      unused.filter(({ address }) => connected.has(address)).map((entry) => [pairKey(entry), entry]),
-    );
+    const running = this.#options.running();
+    const isInUse = ({ address, container }: LearnedName): boolean =>
+      connected.has(address) && running.has(container);
     // A container may have resolved the name again while the connections were read.
     const isUnchanged = (entry: LearnedName): boolean => this.#entries.get(learnedKey(entry)) === entry;
-    const removed = unused.filter((entry) => isUnchanged(entry) && kept.get(pairKey(entry)) !== entry);
+    const removed = unused.filter((entry) => isUnchanged(entry) && !isInUse(entry));
     this.#remove(removed);
     if (removed.length > 0 || this.#file.lines > 2 * this.#entries.size) this.#rewriteFile();
   }
@@ -162,12 +166,9 @@ export class LearnedNames {
       });
   }
 
-  /** Deletes entries. The datapath loses an address of a name only if no other container has resolved it. */
   #remove(entries: readonly LearnedName[]): void {
     for (const entry of entries) this.#delete(entry);
-    const resolved = new Set([...this.#entries.values()].map(pairKey));
-    const removed = entries.filter((entry) => !resolved.has(pairKey(entry)));
-    if (removed.length > 0) this.#options.enforcement.removeNames(removed);
+    this.#options.named.remove(entries);
   }
 
   /** Notes until when an answer is valid. Returns whether the entry is new, or must replace the stored one. */
@@ -177,11 +178,6 @@ export class LearnedNames {
     this.#room.renew(known ?? entry, validUntil);
     // An entry is written again only if the answer's time to live ends after the stored entry expires.
     return known === undefined || known.expires < entry.expires - GRACE_MS;
-  }
-
-  /** Whether any container has resolved the name to this address. */
-  #isAllowed(entry: LearnedName): boolean {
-    return this.has(entry) || [...this.#counts.keys()].some((container) => this.has({ ...entry, container }));
   }
 
   /**
@@ -195,16 +191,16 @@ export class LearnedNames {
     return [...entries.filter((entry) => this.has(entry)), ...newEntries.slice(0, space())];
   }
 
-  /** Allows the entries in the datapath and stores them. If the ipcache is full, it evicts others and retries once. */
-  #allow(name: string, entries: readonly LearnedName[]): void {
+  /** Allows the entries in the datapath and stores them. If its map is full, it evicts others and retries once. */
+  #allow(entries: readonly LearnedName[]): void {
     if (entries.length === 0) return;
-    const { enforcement } = this.#options;
+    const [{ named }, { container, name }] = [this.#options, entries[0]!];
     const addresses = entries.map(({ address }) => address);
     try {
-      enforcement.addNames(name, addresses);
+      named.add(container, name, addresses);
     } catch (error) {
       if (!(error instanceof MapFullError) || !this.#makeRoom(entries.length)) throw error;
-      enforcement.addNames(name, addresses);
+      named.add(container, name, addresses);
     }
     this.#file.append(entries);
     for (const entry of entries) this.#set(entry);
@@ -251,7 +247,7 @@ export function openLearnedNames({
 } {
   const learnedNames = new LearnedNames({
     path,
-    enforcement: datapath.enforcement,
+    named: datapath.enforcement.named,
     connected: () => datapath.conntrack.destinations(),
     running: () => new Set(datapath.endpoints.list().map(({ owner }) => owner?.containerId ?? '')),
     isInRules: (name) => datapath.enforcement.compiled.names.selecting(name).length > 0,
@@ -330,6 +326,7 @@ export class LearnedNamesFile {
   readonly #path: string;
   /** The number of lines in the file, including those that later lines replace. */
   #lines = 0;
+  #unwritten = '';
 
   constructor(path: string) {
     this.#path = path;
@@ -351,13 +348,19 @@ export class LearnedNamesFile {
   }
 
   append(entries: readonly LearnedName[]): void {
-    appendFileSync(this.#path, entries.map(formatLine).join(''));
+    this.#unwritten += entries.map(formatLine).join('');
     this.#lines += entries.length;
+  }
+
+  /** Writes what `append` has collected. */
+  flush(): void {
+    if (this.#unwritten !== '') appendFileSync(this.#path, this.#unwritten);
+    this.#unwritten = '';
   }
 
   replace(entries: readonly LearnedName[]): void {
     replaceFile(this.#path, entries.map(formatLine).join(''), 0o600);
-    this.#lines = entries.length;
+    [this.#lines, this.#unwritten] = [entries.length, ''];
   }
 }
 

@@ -18,13 +18,16 @@ function rig(context: TestContext) {
   const folder = mkdtempSync(join(tmpdir(), 'weir-names-'));
   context.after(() => rmSync(folder, { recursive: true }));
   const [path, calls, state] = [join(folder, 'names'), [] as string[], { now: 0, isFull: false }];
-  const addNames = (): void => {
+  const add = (): void => {
     calls.push('add');
-    if (state.isFull) throw new MapFullError('ipcache', 100, ERRNO.ENOSPC);
+    if (state.isFull) throw new MapFullError('weir_named', 100, ERRNO.ENOSPC);
   };
   const names = new LearnedNames({
     ...{ path, log: silentLog, now: () => state.now, isInRules: () => true },
-    enforcement: { addNames, removeNames: () => void calls.push('remove') },
+    named: {
+      add,
+      remove: (removed) => void calls.push(...removed.map(({ container }) => `remove ${container}`)),
+    },
     connected: async () => (calls.push('connections'), new Set<string>()),
     running: () => new Set(['bot']),
   });
@@ -34,19 +37,20 @@ function rig(context: TestContext) {
 test('a repeated answer, and a collection that finds nothing, touch neither the datapath nor the file', async (context) => {
   const { names, steps, inode } = rig(context);
   names.add('api.example', [ADDRESS], 60, 'bot');
+  names.save();
   const before = inode();
   names.add('api.example', [ADDRESS], 60, 'bot');
   await names.collect();
   assert.deepEqual([steps(), inode()], [['add'], before]);
 });
 
-test('the datapath is not updated for an expired address that another container still has', async (context) => {
+test('an expired address is removed only for the container that has ended', async (context) => {
   const { names, state, steps } = rig(context);
   for (const container of ['job', 'bot']) names.add('api.example', [ADDRESS], 60, container);
   steps();
   state.now = 3_600_000;
   await names.collect();
-  assert.deepEqual([steps(), names.all().length], [['connections'], 1]);
+  assert.deepEqual([steps(), names.all().length], [['connections', 'remove job'], 1]);
 });
 
 test('a full map in which nothing can be evicted is not tried again', (context) => {

@@ -44,7 +44,7 @@ test('addresses are learned and reported before a container with rules gets them
   const learned: string[] = [];
   const { client, server, events, exchange } = await serve(context, {
     ...ALLOWED,
-    onAnswer: (name) => learned.push(name),
+    onAnswer: (name) => void learned.push(name),
   });
   await exchange();
   client.end();
@@ -177,3 +177,23 @@ test('bytes of another protocol pass if they complete no message, or if no domai
     assert.deepEqual(await once(server, 'data'), [Buffer.from(text)]);
   }
 });
+
+for (const [isUsable, expected] of [
+  [true, ANSWER],
+  [false, 'api.example SERVFAIL'],
+] as const)
+  test(`an answer waits until its addresses are ${isUsable ? 'allowed' : 'refused'}, also after both sides have ended`, async (context) => {
+    const waiting: ((isUsable: boolean) => void)[] = [];
+    const rules: NameRules = {
+      ...ALLOWED,
+      onAnswer: () => new Promise((resolve) => void waiting.push(resolve)),
+    };
+    const { client, accepted, upstream, server, events, exchange } = await serve(context, rules);
+    await exchange();
+    client.end();
+    server.end(RESPONSE);
+    await until('both ends', () => upstream.readableEnded && accepted.readableEnded);
+    assert.deepEqual([accepted.bytesWritten, accepted.writableEnded, events], [0, false, ['connect true']]);
+    waiting[0]!(isUsable);
+    assert.deepEqual(await responsesUntilEnd(client), [expected]);
+  });

@@ -11,7 +11,7 @@
 import type { Socket } from 'node:net';
 import { TCP } from '../../../base/core/index.ts';
 import { isQueryStart, QUERY_START, type Resolve } from './answer.ts';
-import { type NameRules, report } from './name-rules.ts';
+import { type NameRules, reportAndDeliver, UNRESTRICTED } from './name-rules.ts';
 import { answerItself, handleQuery } from './query.ts';
 import { MessageSplitter, PREFIX, reset, send, withLength } from './stream.ts';
 
@@ -58,8 +58,9 @@ class Connection {
   /** Data of the client that arrived before the protocol was known. */
   #firstBytes = Buffer.alloc(0);
   #server: Socket | undefined;
-  /** The number of pending queries that the agent answers itself. */
-  #pendingOwnAnswers = 0;
+  #hasServerEnded = false;
+  /** The number of answers that the client still has to get from weir, and not straight from the server. */
+  #pendingAnswers = 0;
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
@@ -149,16 +150,18 @@ class Connection {
     });
     if (Buffer.isBuffer(result)) send(client, withLength(result), client);
     else if (rules && answerItself(query, rules, false, (response) => this.#deliver(response)))
-      this.#pendingOwnAnswers++;
+      this.#pendingAnswers++;
     else this.#forward(message);
   }
 
-  /** Sends a response whose addresses weir has chosen, as for a name that is reached through a company's HTTP proxy. */
-  #deliver(response: Buffer): void {
-    const { client, onResponse } = this.#options;
+  /** Reports and sends one of the pending answers. `source` pauses while the client does not read. */
+  #deliver(response: Buffer, source = this.#options.client): void {
+    const { client, filterBlocked, onResponse } = this.#options;
     onResponse?.(response);
-    send(client, withLength(response), client);
-    if (--this.#pendingOwnAnswers === 0 && client.readableEnded) this.#endClient();
+    send(client, withLength(filterBlocked?.(response) ?? response), source);
+    if (--this.#pendingAnswers > 0) return;
+    if (client.readableEnded) this.#endClient();
+    if (this.#hasServerEnded) client.end();
   }
 
   /** Gives up waiting for a query. If the client has sent nothing, it connects, so that the server can send first. */
@@ -170,10 +173,15 @@ class Connection {
 
   /** Passes on the end of the client's data, once weir has sent all answers of its own. */
   #endClient(): void {
-    if (this.#pendingOwnAnswers > 0) return;
+    if (this.#pendingAnswers > 0) return;
     if (this.#protocol === 'unknown') this.#setProtocol('other');
     if (this.#server === undefined) this.#options.client.end();
     else this.#server.end();
+  }
+
+  #endServer(): void {
+    this.#hasServerEnded = true;
+    if (this.#pendingAnswers === 0) this.#options.client.end();
   }
 
   #forward(bytes: Buffer): void {
@@ -189,9 +197,9 @@ class Connection {
     if (this.#server === undefined) reset(client);
     return this.#server
       ?.on('data', (bytes: Buffer) => this.#orReset(() => this.#fromServer(bytes)))
-      .on('end', () => client.end())
+      .on('end', () => this.#endServer())
       .on('error', () => reset(client))
-      .on('close', () => client.end())
+      .on('close', () => this.#endServer())
       .setKeepAlive(true, KEEP_ALIVE_MS);
   }
 
@@ -207,17 +215,13 @@ class Connection {
   #fromServer(bytes: Buffer): void {
     const { client } = this.#options;
     if (this.#protocol === 'unknown') this.#setProtocol('other');
-    const pieces =
-      this.#protocol === 'DNS' ? this.#responses.add(bytes).map((each) => this.#accept(each)) : [bytes];
-    for (const piece of pieces) send(client, piece, this.#server ?? client);
-  }
-
-  /** Reports a response, and returns the message that the client gets for it. Both begin with their length. */
-  #accept(message: Buffer): Buffer {
-    const { filterBlocked, onResponse } = this.#options;
-    const [received, rules] = [message.subarray(PREFIX), this.#rules];
-    const response = (rules && report(received, rules).refusal) ?? received;
-    onResponse?.(response);
-    return withLength(filterBlocked?.(response) ?? response);
+    if (this.#protocol !== 'DNS') return send(client, bytes, this.#server ?? client);
+    for (const message of this.#responses.add(bytes)) {
+      const response = message.subarray(PREFIX);
+      this.#pendingAnswers++;
+      reportAndDeliver(response, this.#rules ?? UNRESTRICTED, (refusal) =>
+        this.#deliver(refusal ?? response, this.#server),
+      );
+    }
   }
 }

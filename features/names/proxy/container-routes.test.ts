@@ -2,12 +2,20 @@
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { EventEmitter, once } from 'node:events';
-import { createServer } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { until } from '../../../base/core/wait.test-support.ts';
 import { ContainerDns, type ContainerDnsOptions } from './container.ts';
-import { deferredRules, DENIED, describeResponse, HOST, queryFor, responseTo } from './dns.test-support.ts';
+import {
+  ALLOWED,
+  deferredRules,
+  DENIED,
+  describeResponse,
+  HOST,
+  queryFor,
+  responseTo,
+  TYPE,
+} from './dns.test-support.ts';
 import type { NameRules } from './name-rules.ts';
 
 function open(context: TestContext, options: Partial<ContainerDnsOptions>, ...all: NameRules[]) {
@@ -19,9 +27,11 @@ function open(context: TestContext, options: Partial<ContainerDnsOptions>, ...al
     connect: () => assert.fail('no query needs TCP'),
     ...{ port: 0, ...options },
   });
-  if (options.sockets === undefined) context.after(() => dns.close());
-  const ask = (name: string): void =>
-    dns.handleDatagram(queryFor(name), 4000, (response) => replies.push(describeResponse(response)));
+  context.after(() => dns.close());
+  const ask = (name: string, type = TYPE.A): void =>
+    dns.handleDatagram(queryFor(name, { type }), 4000, (response) =>
+      replies.push(describeResponse(response)),
+    );
   return { dns, ask, replies, reported };
 }
 
@@ -152,15 +162,10 @@ test('after a late failure of the first server, the second one is asked only onc
   assert.deepEqual([replies, second.length], [['a.example SERVFAIL'], 1]);
 });
 
-test('a datagram without a header or a source port is ignored, and closing frees both ports', async (context) => {
-  const sockets = { datagrams: createSocket('udp4').bind(0, HOST), server: createServer().listen(0, HOST) };
-  await Promise.all(Object.values(sockets).map((socket) => once(socket, 'listening')));
-  const { dns, reported } = open(context, { sockets }, DENIED);
-  dns.receive(queryFor('web'), { address: HOST, port: 0 });
+test('a datagram without a header is ignored', (context) => {
+  const { dns, reported } = open(context, {}, DENIED);
   dns.handleDatagram(Buffer.alloc(11), 4000, () => reported.push('a reply'));
-  dns.close();
-  assert.deepEqual([reported, sockets.server.listening], [[], false]);
-  assert.throws(() => sockets.datagrams.address(), { code: 'ERR_SOCKET_DGRAM_NOT_RUNNING' });
+  assert.deepEqual(reported, []);
 });
 
 test('a blocked name is refused, unless it is that of a container or a service', (context) => {
@@ -182,4 +187,40 @@ test('a name without a dot that a rule allows goes to the upstream server, altho
   open(context, options, rules).ask('intranet');
   await setImmediate();
   assert.equal(asked.length, 1);
+});
+
+test('a TXT query for a sibling reaches no server, unless the rules allow its name or there are none', (context) => {
+  const outcome = (type: number, ...rules: NameRules[]): string[] => {
+    const events: string[] = [];
+    const socket = Object.assign(new EventEmitter(), { connect: () => {}, send: () => {}, close: () => {} });
+    const openDatagrams = (server: string) => (events.push(`to ${server}`), socket);
+    const { ask, replies } = open(
+      context,
+      { docker: '127.0.0.2', isOfDocker: () => true, openDatagrams },
+      ...rules,
+    );
+    ask('db.example', type);
+    return [...events, ...replies];
+  };
+  assert.deepEqual(outcome(TYPE.TXT, DENIED), ['db.example ']);
+  for (const events of [
+    outcome(TYPE.A, DENIED),
+    outcome(TYPE.AAAA, DENIED),
+    outcome(TYPE.TXT, ALLOWED),
+    outcome(TYPE.TXT),
+  ])
+    assert.deepEqual(events, ['to 127.0.0.2']);
+});
+
+test('a query waits for its preparation and is then routed by the new state, while others do not wait', async (context) => {
+  const replicas = new Map<string, string[]>();
+  const prepare = (name: string, protocol: number) =>
+    name === 'far' && protocol === 17
+      ? setImmediate().then(() => replicas.set(name, ['10.0.1.1']))
+      : undefined;
+  const { ask, replies } = open(context, { prepare, replicasOf: (name) => replicas.get(name) }, DENIED);
+  for (const name of ['far', 'web']) ask(name);
+  assert.deepEqual(replies, ['web 10.0.0.9']);
+  await until('the second answer', () => replies.length > 1);
+  assert.deepEqual(replies, ['web 10.0.0.9', 'far 10.0.1.1']);
 });

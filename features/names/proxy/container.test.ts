@@ -7,7 +7,7 @@ import type { AddressInfo, Server } from 'node:net';
 import { after, before, test } from 'node:test';
 import { ContainerDns } from './container.ts';
 import { parseQuestion } from './message.ts';
-import type { NameRules } from './name-rules.ts';
+import { type NameRules, orIgnore } from './name-rules.ts';
 
 const LOCAL = '127.0.0.1';
 const [DOCKER, HOST] = ['127.0.0.11', '127.0.0.53'];
@@ -26,7 +26,7 @@ const open: { close: () => void }[] = [];
 const learned: string[] = [];
 const rules: NameRules = {
   isAllowed: (name) => name === 'api.example' || name === 'nas',
-  onAnswer: (name, addresses) => learned.push(`${name} ${addresses.join()}`),
+  onAnswer: (name, addresses) => void learned.push(`${name} ${addresses.join()}`),
 };
 const reported: string[] = [];
 let isRestricted = false;
@@ -91,7 +91,6 @@ before(async () => {
   await once(datagrams.bind(0, LOCAL), 'listening');
   server = createServer({ allowHalfOpen: true });
   dns = new ContainerDns({
-    sockets: { datagrams, server },
     isOfDocker: (name) => name === 'db' || name === 'mock.example',
     hasUnknownNames: () => isInSwarm,
     resolve: (name) => (name === WEB ? [ADDRESSES['web']!] : undefined),
@@ -105,8 +104,14 @@ before(async () => {
     openDatagrams: (to) => (to === DOCKER ? reach(() => createSocket('udp4')) : undefined),
     connect: (host) => reach(() => connect({ host, port })),
   });
+  server.on('connection', (socket) => dns.accept(socket));
+  datagrams.on('message', (message, from) =>
+    orIgnore(() =>
+      dns.handleDatagram(message, from.port, (response) => datagrams.send(response, from.port, LOCAL)),
+    ),
+  );
   await once(server.listen(0, LOCAL), 'listening');
-  open.push(dns);
+  open.push(dns, datagrams, server);
 });
 after(() => {
   for (const item of open) item.close();
@@ -275,11 +280,6 @@ test('malformed queries and a container that has ended cause no error, and other
   hasEnded = false;
   assert.equal(await ask('db'), DOCKER);
   udp.close();
-});
-
-test('a connection that cannot be accepted does not end the process', async () => {
-  server.emit('error', new Error('accept EMFILE'));
-  assert.equal(await ask('web'), 'web');
 });
 
 test('an exception during a query does not end the process, and later queries are answered', async () => {

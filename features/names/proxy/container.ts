@@ -1,5 +1,5 @@
 /**
- * The DNS server that the agent runs for one container, over UDP and TCP. It stands in for Docker's DNS server, or
+ * The DNS server that the resolver runs for one container, over UDP and TCP. It stands in for Docker's DNS server, or
  * listens at the gateway for a container of another runtime. This lets weir enforce egress rules with DNS names, and
  * resolve names that Docker does not know.
  *
@@ -14,45 +14,32 @@
  * A container can send queries before weir knows its Docker labels, and so its rules. Those that no rule allows yet are
  * "held" until `resume`.
  */
-import type { Socket as DatagramSocket } from 'node:dgram';
-import type { Server, Socket } from 'node:net';
-import { TCP, UDP } from '../../../base/core/index.ts';
-import { type Datagrams, resetIfAborted } from '../../../base/kernel/index.ts';
+import type { Socket } from 'node:net';
+import { UDP } from '../../../base/core/index.ts';
+import type { Datagrams } from '../../../base/kernel/index.ts';
 import { answerQuery, answerWithAll, answerWithName, type Resolve } from './answer.ts';
-import { HEADER, isFailure, parseQuestion, refusalResponse } from './message.ts';
+import { ContainerStreams, NEXT_SERVER_MS, type UseRoute } from './container-streams.ts';
+import { HEADER, isFailure, parseQuestion, questionType, refusalResponse, TYPE } from './message.ts';
 import {
-  type ClientPort,
+  type DnsClient,
   type NameRules,
   orIgnore,
   passes,
-  reportAndDeliver,
+  type Route,
   UNRESTRICTED,
+  whenPrepared,
 } from './name-rules.ts';
-import { answerItself, handleQuery, preferAllowing } from './query.ts';
-import { MessageSplitter, PREFIX, send, withLength } from './stream.ts';
+import { handleQuery, preferAllowing } from './query.ts';
 import { Upstreams } from './upstreams.ts';
 
-/** Limits the connections of one container. */
-const MAX_CLIENTS = 512;
-/** Limits the TCP connections to servers for one container. Up to `MAX_QUEUED` further queries wait. */
-const MAX_SERVERS = 64;
-const MAX_QUEUED = 4096;
 /** Limits the queries that wait for the labels of the container. Older ones get no answer. */
 const MAX_HELD = 64;
-/** An idle connection is closed after this time, as DNS servers do (RFC 7766). */
-const IDLE_MS = 30_000;
-/** Time after which the next server gets a query too. Clients wait for five seconds. */
-const NEXT_SERVER_MS = 2000;
-
-/** A server that can answer a query, and the rules for its answer. */
-export interface Route {
-  server: string;
-  rules: NameRules;
-}
+/** The types of record for which Docker answers a container's name itself. It forwards the others. */
+const DOCKER_TYPES: ReadonlySet<number> = new Set([TYPE.A, TYPE.AAAA, TYPE.PTR, TYPE.MX]);
 
 export interface ContainerDnsOptions {
-  /** The sockets that receive the container's queries. They are closed with this object. */
-  sockets?: { datagrams?: DatagramSocket | undefined; server: Server };
+  /** Returns a promise if a query has to wait until the other options are up to date. */
+  prepare?: (name: string, protocol: number) => Promise<unknown> | undefined;
   /** Whether Docker itself resolves a name for the container. */
   isOfDocker?: (name: string) => boolean;
   /** Whether Docker may resolve further names without a dot, as those of a swarm. */
@@ -62,9 +49,9 @@ export interface ContainerDnsOptions {
   /** Finds the names that weir answers itself, such as those of services. */
   resolve: Resolve;
   /** Returns the refusal of a query whose name is on a block list, unless `isLocal` says that it names a container. */
-  refuseBlocked?: (query: Buffer, client: Client, isLocal: () => boolean) => Buffer | undefined;
+  refuseBlocked?: (query: Buffer, client: DnsClient, isLocal: () => boolean) => Buffer | undefined;
   /** Returns what the container gets for a server's response, whose name may be an alias of a blocked one. */
-  filterBlocked?: (response: Buffer, client: Client) => Buffer;
+  filterBlocked?: (response: Buffer, client: DnsClient) => Buffer;
   /**
    * Returns the addresses of all containers with a name (its replicas) if other hosts have some of them, null if it
    * does not exist, else undefined.
@@ -98,49 +85,36 @@ export interface ContainerDnsOptions {
   openDatagrams?: (server: string) => Datagrams | undefined;
   connect: (server: string) => Socket;
   /** Called once for each answered query that is not refused, before the container gets the response. */
-  onResponse?: (response: Buffer, client: Client) => void;
+  onResponse?: (response: Buffer, client: DnsClient) => void;
 }
-
-interface Client extends ClientPort {
-  protocol: typeof TCP | typeof UDP;
-}
-
-/** The error with which a connection to a server is destroyed, so that the query goes to the next server. */
-const NO_ANSWER = new Error('the server has not answered');
 
 export class ContainerDns {
   readonly #options: ContainerDnsOptions;
-  /** Connections of the container, with the number of queries that wait for a server. */
-  readonly #clients = new Map<Socket, number>();
-  /** Connections to servers. */
-  readonly #servers = new Set<Socket>();
-  /** The functions that send the queries which wait for a free connection to a server. */
-  readonly #queuedForServer: (() => void)[] = [];
   /** The functions that handle the queries which wait for the labels of the container. */
   readonly #held: (() => void)[] = [];
   readonly #upstreams: Upstreams;
+  readonly #streams: ContainerStreams;
   #isClosed = false;
 
   constructor(options: ContainerDnsOptions) {
     this.#options = options;
-    const { openDatagrams, port, sockets } = options;
+    const { connect, openDatagrams, port } = options;
     this.#upstreams = new Upstreams({ port, open: (server) => openDatagrams?.(server) });
-    if (sockets === undefined) return;
-    const { datagrams, server } = sockets;
-    datagrams?.on('message', (query, client) => this.receive(query, client));
-    server.on('connection', (socket) => this.accept(socket)).maxConnections = MAX_CLIENTS;
-    // An error means that one connection was not accepted, for example for lack of descriptors.
-    server.on('error', () => {});
+    this.#streams = new ContainerStreams({
+      connect,
+      route: (...each) => this.#whenRouted(...each),
+      pass: (response, client) => {
+        this.#reportForwarded(response, client);
+        return this.#filter(response, client);
+      },
+    });
   }
 
-  /** Ends all connections. Docker's DNS server gets the next queries. */
+  /** Ends all connections. */
   close(): void {
-    const { sockets } = this.#options;
     this.#isClosed = true;
-    sockets?.datagrams?.close();
-    sockets?.server.close();
     this.#upstreams.close();
-    for (const socket of [...this.#clients.keys(), ...this.#servers]) socket.destroy();
+    this.#streams.close();
   }
 
   /** Handles the queries that have waited for the labels of the container, if these are known now. */
@@ -148,22 +122,21 @@ export class ContainerDns {
     if (this.#options.isWaiting?.() !== true) for (const handle of this.#held.splice(0)) orIgnore(handle);
   }
 
-  #hold(handle: () => void): void {
-    if (this.#held.push(handle) > MAX_HELD) this.#held.shift();
-  }
-
-  /** Handles a query for the UDP socket of this object. */
-  receive(query: Buffer, { address, port }: { address: string; port: number }): void {
-    const { datagrams } = this.#options.sockets ?? {};
-    const reply = (response: Buffer): void => datagrams?.send(response, port, address, () => {});
-    if (port !== 0) orIgnore(() => this.handleDatagram(query, port, reply));
+  /** Calls `use` with the result of `#route`, as soon as there is one. */
+  #whenRouted(query: Buffer, client: DnsClient, use: UseRoute, isGone?: () => boolean): void {
+    whenPrepared(this.#options.prepare?.(parseQuestion(query)?.name ?? '', client.protocol), () => {
+      if (isGone?.() === true) return;
+      const result = this.#route(query, client);
+      if (result !== undefined) use(result);
+      else if (this.#held.push(() => this.#whenRouted(query, client, use, isGone)) > MAX_HELD)
+        this.#held.shift();
+    });
   }
 
   /** Handles a query from a port of the container. */
   handleDatagram(query: Buffer, port: number, reply: (response: Buffer) => void): void {
     if (query.length < HEADER) return;
-    const client: Client = { port, protocol: UDP };
-    const result = this.#route(query, client);
+    const client: DnsClient = { port, protocol: UDP };
     let isAnswered = false;
     // A slow server may still answer after the next one has. Only the first answer is reported.
     const pass = (response: Buffer): void => {
@@ -171,9 +144,9 @@ export class ContainerDns {
       isAnswered = true;
       reply(this.#filter(response, client));
     };
-    if (result === undefined) this.#hold(() => this.handleDatagram(query, port, reply));
-    else if (Buffer.isBuffer(result)) reply(result);
-    else this.#forwardDatagram(query, result, pass);
+    this.#whenRouted(query, client, (result) =>
+      Buffer.isBuffer(result) ? reply(result) : this.#forwardDatagram(query, result, pass),
+    );
   }
 
   /** Sends a query to the first server, and to the next one if that does not answer or cannot, as Docker does. */
@@ -207,21 +180,29 @@ export class ContainerDns {
    * Decides who answers a query. Returns the response if weir answers or refuses it, or else the servers to try, in
    * order. Returns undefined if the query must be held until the container's labels are known.
    */
-  #route(query: Buffer, client: Client): Buffer | readonly Route[] | undefined {
-    const { docker, resolve, routesOf } = this.#options;
-    const toDocker = docker === undefined ? undefined : [{ server: docker, rules: UNRESTRICTED }];
+  #route(query: Buffer, client: DnsClient): Buffer | readonly Route[] | undefined {
     const { name, end } = parseQuestion(query) ?? { name: '', end: HEADER };
-    const onResponse = (response: Buffer): void => this.#options.onResponse?.(response, client);
     if (this.#mustWait(name, client)) return undefined;
     if (this.#isDeniedLocal(query, name, client)) return refusalResponse(query, end, 'nameError');
     const ofReplicas = this.#answerReplicas(query, name, client);
     if (ofReplicas !== undefined) {
-      onResponse(ofReplicas);
+      this.#options.onResponse?.(ofReplicas, client);
       return ofReplicas;
     }
-    const blocked = this.#refuseBlocked(query, name, client);
-    if (blocked !== undefined) return blocked;
-    if (toDocker !== undefined && this.#isForDocker(name)) return toDocker;
+    return this.#refuseBlocked(query, name, client) ?? this.#routeToServer(query, { name, end }, client);
+  }
+
+  /** Like `#route`, for a query that may leave weir. */
+  #routeToServer(
+    query: Buffer,
+    { name, end }: { name: string; end: number },
+    client: DnsClient,
+  ): Buffer | readonly Route[] {
+    const { docker, resolve, routesOf } = this.#options;
+    const toDocker = docker === undefined ? undefined : [{ server: docker, rules: UNRESTRICTED }];
+    const onResponse = (response: Buffer): void => this.#options.onResponse?.(response, client);
+    if (toDocker !== undefined && this.#isForDocker(name))
+      return this.#answerOtherType(query, client) ?? toDocker;
     const routes = (): readonly Route[] => {
       const all = routesOf(client.protocol);
       // Without any route, the query is not refused, and goes to Docker below.
@@ -242,7 +223,7 @@ export class ContainerDns {
   }
 
   /** Whether Docker or weir would answer a name that the container's `weir.egress-deny` refuses. */
-  #isDeniedLocal(query: Buffer, name: string, client: Client): boolean {
+  #isDeniedLocal(query: Buffer, name: string, client: DnsClient): boolean {
     const { isOfDocker, localRules, replicasOf, resolve } = this.#options;
     const rules = localRules?.(client.protocol);
     if (rules === undefined) return false;
@@ -250,13 +231,13 @@ export class ContainerDns {
     return isLocal !== undefined && rules.refusesLocal?.(name, client) === true;
   }
 
-  #refuseBlocked(query: Buffer, name: string, client: Client): Buffer | undefined {
+  #refuseBlocked(query: Buffer, name: string, client: DnsClient): Buffer | undefined {
     const { isOfDocker, refuseBlocked, resolve } = this.#options;
     const isLocal = (): boolean => isOfDocker?.(name) === true || answerQuery(query, resolve) !== undefined;
     return refuseBlocked?.(query, client, isLocal);
   }
 
-  #filter(response: Buffer, client: Client): Buffer {
+  #filter(response: Buffer, client: DnsClient): Buffer {
     return this.#options.filterBlocked?.(response, client) ?? response;
   }
 
@@ -264,7 +245,16 @@ export class ContainerDns {
     return this.#options.isForwardedInside?.() === true || this.#options.isOfDocker?.(name) === true;
   }
 
-  #answerReplicas(query: Buffer, name: string, client: Client): Buffer | undefined {
+  /** Answers a query for a sibling that Docker would forward past the container's rules: the name has no such record. */
+  #answerOtherType(query: Buffer, client: DnsClient): Buffer | undefined {
+    const question = parseQuestion(query);
+    if (question === undefined || DOCKER_TYPES.has(questionType(query, question))) return undefined;
+    const routes = this.#options.routesOf(client.protocol);
+    if (routes.length === 0 || routes.some(({ rules }) => rules.isAllowed(question.name))) return undefined;
+    return answerQuery(query, () => []) ?? refusalResponse(query, question.end);
+  }
+
+  #answerReplicas(query: Buffer, name: string, client: DnsClient): Buffer | undefined {
     const remoteName = this.#options.remoteNameAt?.(name);
     if (remoteName !== undefined) return answerWithName(query, remoteName);
     const addresses = this.#options.replicasOf?.(name);
@@ -272,7 +262,7 @@ export class ContainerDns {
     return addresses && answerWithAll(query, addresses, client.protocol === UDP);
   }
 
-  #reportForwarded(response: Buffer, client: Client): void {
+  #reportForwarded(response: Buffer, client: DnsClient): void {
     if (this.#options.isForwardedInside?.() !== true) this.#options.onResponse?.(response, client);
   }
 
@@ -280,7 +270,7 @@ export class ContainerDns {
    * Returns whether a query must wait for the container's labels. Until they are known, a query that no rule allows
    * does not even go to Docker, because Docker forwards what it does not know.
    */
-  #mustWait(name: string, client: ClientPort): boolean {
+  #mustWait(name: string, client: DnsClient): boolean {
     if (this.#options.isWaiting?.() !== true) return false;
     const [route] = preferAllowing(this.#options.routesOf(client.protocol), name);
     return route === undefined || !passes(name, route.rules, client);
@@ -288,104 +278,6 @@ export class ContainerDns {
 
   /** Serves a connection of the container. */
   accept(client: Socket): void {
-    const queries = new MessageSplitter();
-    this.#clients.set(client, 0);
-    resetIfAborted(client);
-    client
-      .on('error', () => {})
-      .on('close', () => this.#clients.delete(client))
-      .on('end', () => this.#countPending(client, 0))
-      .setTimeout(IDLE_MS, () => client.destroy())
-      .on('data', (bytes: Buffer) => {
-        try {
-          for (const message of queries.add(bytes)) this.#handleMessage(message, client);
-        } catch {
-          client.destroy();
-        }
-      });
+    this.#streams.accept(client);
   }
-
-  /** Answers, holds or queues one query that has arrived over TCP. `message` begins with its length. */
-  #handleMessage(message: Buffer, client: Socket): void {
-    const query = message.subarray(PREFIX);
-    const result = query.length < HEADER ? query : this.#route(query, connectedClient(client));
-    if (result === undefined) {
-      this.#countPending(client, 1);
-      this.#hold(() => {
-        if (!client.destroyed) this.#handleMessage(message, client);
-        this.#countPending(client, -1);
-      });
-    } else if (Buffer.isBuffer(result)) send(client, withLength(result), client);
-    else if (this.#queuedForServer.length < MAX_QUEUED) {
-      this.#countPending(client, 1);
-      this.#queuedForServer.push(() => this.#forward(message, client, result));
-      this.#forwardWaiting();
-    } else client.destroy();
-  }
-
-  #forwardWaiting(): void {
-    while (this.#servers.size < MAX_SERVERS && this.#queuedForServer.length > 0)
-      this.#queuedForServer.shift()?.();
-  }
-
-  /**
-   * Changes the number of a client's pending queries. When none is left and the client has stopped sending, it is
-   * disconnected.
-   */
-  #countPending(client: Socket, change: number): void {
-    const before = this.#clients.get(client);
-    if (before === undefined) return; // The client has disconnected.
-    this.#clients.set(client, before + change);
-    if (before + change === 0 && client.readableEnded) client.end();
-  }
-
-  /** Forwards a query over TCP. Each query gets its own connection, because the next one may be for another server. */
-  #forward(message: Buffer, client: Socket, [route, ...others]: readonly Route[]): void {
-    const deliver = (response: Buffer): void => {
-      this.#reportForwarded(response, connectedClient(client));
-      send(client, withLength(this.#filter(response, connectedClient(client))), client);
-      this.#countPending(client, -1);
-    };
-    if (route !== undefined && answerItself(message.subarray(PREFIX), route.rules, false, deliver)) return;
-    const upstream =
-      route === undefined || client.destroyed
-        ? undefined
-        : this.#connect(route.rules.movedTo ?? route.server);
-    if (route === undefined || upstream === undefined) {
-      client.destroy();
-      return;
-    }
-    const responses = new MessageSplitter();
-    this.#servers.add(upstream);
-    upstream
-      .on('error', () => this.#forward(message, client, others))
-      .on('end', () => upstream.destroy(NO_ANSWER))
-      .on('close', () => {
-        this.#servers.delete(upstream);
-        this.#forwardWaiting();
-      })
-      .setTimeout(others.length > 0 ? NEXT_SERVER_MS : IDLE_MS, () => upstream.destroy(NO_ANSWER))
-      .on('data', (bytes: Buffer) => {
-        const [response] = responses.add(bytes);
-        if (response === undefined) return;
-        const isUsable = others.length === 0 || !isFailure(response.subarray(PREFIX));
-        upstream.destroy(isUsable ? undefined : NO_ANSWER);
-        if (!isUsable) return;
-        const answer = response.subarray(PREFIX);
-        reportAndDeliver(answer, route.rules, (refusal) => deliver(refusal ?? answer));
-      })
-      .write(message);
-  }
-
-  #connect(server: string): Socket | undefined {
-    try {
-      return this.#options.connect(server);
-    } catch {
-      return undefined; // The container has ended.
-    }
-  }
-}
-
-function connectedClient(socket: Socket): Client {
-  return { port: socket.remotePort ?? 0, protocol: TCP };
 }

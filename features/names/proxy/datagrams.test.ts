@@ -3,7 +3,7 @@ import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { DatagramProxy } from './datagrams.ts';
-import { report } from './name-rules.ts';
+import { reportAndDeliver } from './name-rules.ts';
 import { refuse } from './query.ts';
 
 const SERVER = '127.0.0.53';
@@ -43,7 +43,7 @@ test('forwards allowed names, reports their addresses first, and refuses all oth
     serverOf: () => SERVER,
     rulesOf: () => ({
       isAllowed: (name) => name.endsWith('.example'),
-      onAnswer: (name, addresses, ttl) => learned.push(`${name} ${addresses.join()} ${ttl}`),
+      onAnswer: (name, addresses, ttl) => void learned.push(`${name} ${addresses.join()} ${ttl}`),
     }),
   });
   const front = await bound('127.0.0.1');
@@ -76,7 +76,7 @@ test('an exception during a query does not end the process, and later queries ar
         if (name === 'broken.test') throw new Error('an unexpected state');
         return false;
       },
-      onAnswer: () => {},
+      onAnswer: () => undefined,
     }),
   });
   const front = await bound('127.0.0.1');
@@ -100,7 +100,7 @@ test('a container that sends queries to many addresses cannot make the agent ope
       return [createSocket('udp4')];
     },
     serverOf: () => `198.51.100.${asked++}`,
-    rulesOf: () => ({ isAllowed: () => false, onAnswer: () => {} }),
+    rulesOf: () => ({ isAllowed: () => false, onAnswer: () => undefined }),
   });
   const front = await bound('127.0.0.1');
   proxy.serve(front);
@@ -112,7 +112,7 @@ test('a container that sends queries to many addresses cannot make the agent ope
 });
 
 test('a query with EDNS is refused with the reason "Prohibited"', () => {
-  const rules = { isAllowed: () => false, onAnswer: () => {} };
+  const rules = { isAllowed: () => false, onAnswer: () => undefined };
   const asked = Buffer.concat([query(7, 'other', 'test'), Buffer.from('0000291000000080000000', 'hex')]);
   asked[11] = 1;
   const refusal = refuse(asked, rules, CLIENT)!;
@@ -130,10 +130,10 @@ test('learns addresses only from A and AAAA records of the answer', () => {
   const hint = Buffer.from('c00c004100010000003c000b00010000040004c6336409', 'hex');
   const response = Buffer.concat([query(7, 'api', 'example'), hint, ADDRESS]);
   response.set([0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 1], 2);
-  report(response, rules);
+  reportAndDeliver(response, rules, () => {});
   assert.deepEqual(learned, []);
   response[7] = 2;
-  report(response, rules);
+  reportAndDeliver(response, rules, () => {});
   assert.deepEqual(learned, ['198.51.100.1'], 'the second record is part of the answer now');
 });
 
@@ -141,7 +141,7 @@ test('a label with a dot or a control character is escaped', () => {
   const denied: string[] = [];
   const rules = {
     isAllowed: (name: string) => name === 'api.example',
-    onAnswer: () => {},
+    onAnswer: () => undefined,
     onDenied: (name: string) => void denied.push(name),
   };
   for (const labels of [['api.example'], ['\x1b[2J', 'example']])
@@ -154,7 +154,7 @@ test('in audit mode, a name that is not allowed is reported, but not refused', (
   const rules = {
     isAllowed: () => false,
     isAudited: () => true,
-    onAnswer: () => {},
+    onAnswer: () => undefined,
     onDenied: (name: string) => void denied.push(name),
   };
   assert.equal(refuse(query(7, 'other', 'test'), rules, CLIENT), undefined);
@@ -162,7 +162,7 @@ test('in audit mode, a name that is not allowed is reported, but not refused', (
 });
 
 test('refuses messages without a header or a valid question', () => {
-  const rules = { isAllowed: () => true, onAnswer: () => {} };
+  const rules = { isAllowed: () => true, onAnswer: () => undefined };
   for (const message of ['', '00', '000001000001000000000000', '00000100000100000000000041'])
     assert.notEqual(refuse(Buffer.from(message, 'hex'), rules, CLIENT), undefined, message);
 });

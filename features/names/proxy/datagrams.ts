@@ -11,10 +11,10 @@
  */
 import { monotonicClock, UDP } from '../../../base/core/index.ts';
 import type { Datagrams } from '../../../base/kernel/index.ts';
-import type { BlockedNames } from '../blocked-names.ts';
+import type { BlockedQueries } from '../blocked/refusals.ts';
 import type { ContainerDns } from './container.ts';
 import { HEADER } from './message.ts';
-import { type NameRules, orIgnore, type QueryEnds } from './name-rules.ts';
+import { type NameRules, orIgnore, type QueryEnds, whenPrepared } from './name-rules.ts';
 import { handleQuery } from './query.ts';
 import type { Relay } from './relay.ts';
 import { Upstreams, type UpstreamsOptions } from './upstreams.ts';
@@ -40,11 +40,13 @@ export interface DatagramOptions extends Pick<UpstreamsOptions, 'open'> {
   port: number;
   /** Returns the address to which a query was sent, if it has arrived at a socket that is not bound to one server. */
   serverOf: (client: Client) => string | undefined;
+  /** Returns a promise if a query has to wait until `rulesOf` and `gatewayOf` are up to date. */
+  prepare?: (client: string, server: string) => Promise<unknown> | undefined;
   /** Returns undefined for a container without DNS rules, whose queries go to `relay`. */
   rulesOf: (client: string, server: string) => NameRules | undefined;
   /** It is closed with this object. */
   relay?: Relay;
-  blockedNames?: Pick<BlockedNames, 'filter' | 'refuse'>;
+  blockedNames?: Pick<BlockedQueries, 'filter' | 'refuse'>;
   /** Returns the object that answers the query if `server` is the container's gateway, else undefined. */
   gatewayOf?: (client: string, server: string) => Pick<ContainerDns, 'handleDatagram'> | undefined;
   /** Called with each response of a server before the container gets it. */
@@ -95,6 +97,10 @@ export class DatagramProxy {
   /** Answers or forwards a query. */
   handle(query: Buffer, client: Client, server: string): void {
     if (query.length < HEADER || client.port === 0) return;
+    whenPrepared(this.#options.prepare?.(client.address, server), () => this.#handle(query, client, server));
+  }
+
+  #handle(query: Buffer, client: Client, server: string): void {
     const reply = (response: Buffer): void => this.#reply(response, client, server);
     const gateway = this.#options.gatewayOf?.(client.address, server);
     if (gateway !== undefined) {

@@ -5,7 +5,7 @@ import { addressBytes } from '../../../base/core/index.ts';
 import { sized } from '../../../base/core/long.test-support.ts';
 import { SEED } from '../../../base/core/random.test-support.ts';
 import { HEADER, truncate } from './message.ts';
-import { type NameRules, report } from './name-rules.ts';
+import { type NameRules, reportAndDeliver } from './name-rules.ts';
 import { refuse } from './query.ts';
 
 const COUNT = sized(5_000, 1_000_000);
@@ -43,7 +43,7 @@ function handle(message: Buffer): string[] {
   const refusal = refuse(message, rules, { port: 4000, protocol: 17 });
   assert.ok(refusal === undefined || refusal.length === 0 || refusal.length >= HEADER);
   if (message.length < HEADER) return learned;
-  report(message, rules);
+  reportAndDeliver(message, rules, () => {});
   assert.ok(truncate(message).length >= HEADER);
   return learned;
 }

@@ -39,7 +39,7 @@ const RECENT_BITS = 11;
 const POINTER = 0xc0;
 /** Limits the work for one message. Resolvers follow fewer aliases. */
 const MAX_ALIASES = 16;
-const TYPE = { A: 1, CNAME: 5, AAAA: 28 } as const;
+export const TYPE = { A: 1, CNAME: 5, PTR: 12, MX: 15, AAAA: 28 } as const;
 const SIZE = { 4: 4, 6: 16 } as const;
 /**
  * Masks for the header's flags. `kept` has RD and CD, which a response copies from its query, and `available` is RA.
@@ -126,6 +126,11 @@ function isInNameBytes(name: string, length: number): boolean {
   if (name.length !== length) return false;
   for (let at = 0; at < length; at++) if (name.charCodeAt(at) !== nameBytes[at]) return false;
   return true;
+}
+
+/** Returns the type of record that the question of a message asks for. */
+export function questionType(message: Buffer, { end }: Question): number {
+  return message.readUInt16BE(end - QUESTION_END);
 }
 
 export function isResponse(message: Buffer): boolean {
@@ -294,11 +299,7 @@ export function hasEdnsAt(query: Buffer, end: number): boolean {
  * Returns the response to a query that is not allowed. Clients with EDNS also get the error "Prohibited". `end` is the
  * offset after the question; without it, the response has no question. `nameError` is NXDOMAIN.
  */
-export function refusalResponse(
-  query: Buffer,
-  end = HEADER,
-  code: 'refused' | 'nameError' = 'refused',
-): Buffer {
+export function refusalResponse(query: Buffer, end = HEADER, code: keyof typeof CODE = 'refused'): Buffer {
   const hasName = end > HEADER;
   const hasEdns = hasName && hasEdnsAt(query, end);
   const response = Buffer.concat([query.subarray(0, end), hasEdns ? PROHIBITED : Buffer.alloc(0)]);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type NameRules, report } from './name-rules.ts';
+import { type NameRules, reportAndDeliver } from './name-rules.ts';
 import { refuse } from './query.ts';
 
 const PROTOCOLS = { TCP: 6, UDP: 17 };
@@ -44,7 +44,7 @@ test('refuses a query that contains an answer, which a server could return as it
 test('learns addresses only from responses without an error', () => {
   const learned: string[] = [];
   for (const flags of ['0100', '8101', '8105', '8180'])
-    report(withAddress(flags), { ...rules, onAnswer: () => learned.push(flags) });
+    reportAndDeliver(withAddress(flags), { ...rules, onAnswer: () => void learned.push(flags) }, () => {});
   assert.deepEqual(learned, ['8180']);
 });
 
@@ -73,7 +73,11 @@ test('reports the chain of aliases from the question, without other records and 
   const start = `id\x81\x80\0\x01\0\x04\0\0\0\0\x03www\x07example\0\0\x01\0\x01${records.join('')}`;
   const loop = alias('\x04edge\x04test\0', 60, `\xc0${String.fromCharCode(start.length + 21)}`);
   const found: unknown[] = [];
-  report(Buffer.from(start + loop, 'latin1'), { ...rules, onAlias: (...given) => found.push(...given) });
+  reportAndDeliver(
+    Buffer.from(start + loop, 'latin1'),
+    { ...rules, onAlias: (...given) => found.push(...given) },
+    () => {},
+  );
   assert.deepEqual(found, [
     'www.example',
     [

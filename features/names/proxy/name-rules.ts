@@ -1,28 +1,35 @@
 /**
  * The interface between the code that forwards the DNS queries of containers (this folder) and the policy
- * (rules/dns-rules.ts), with helpers that call it.
+ * (resolver/client-rules.ts), with helpers that call it.
  *
  * With a rule such as `weir.egress=example.com`, a container may resolve only that name, and connect only to the
- * addresses in the answers. So the forwarding code checks each query with `passes`, and hands each response to `report`
+ * addresses in the answers. So the forwarding code checks each query with `passes`, and hands each response to `reportAndDeliver`
  * before the container gets it. One `NameRules` object has the rules of one container for one DNS server.
  */
 import type { TCP, UDP } from '../../../base/core/index.ts';
-import { readAnswer, isSuccess, parseQuestion, refusalResponse, type Target } from './message.ts';
+import {
+  failureResponse,
+  readAnswer,
+  isSuccess,
+  parseQuestion,
+  refusalResponse,
+  type Target,
+} from './message.ts';
 
 export interface NameRules {
   /** Whether the container may resolve a name. */
   isAllowed(name: string): boolean;
-  /** Called with the addresses of a name before the container gets them. */
-  onAnswer(name: string, addresses: string[], ttlSeconds: number): void;
+  /** Whether a query for this name and type that is not allowed gets a temporary error. Default: no. */
+  isTemporary?(name: string, type: number): boolean;
+  /**
+   * Called with the addresses of a name before the container gets them. Returns a promise if they cannot be used yet, which
+   * never rejects. If it resolves to false, the query fails.
+   */
+  onAnswer(name: string, addresses: string[], ttlSeconds: number): Promise<boolean> | undefined;
   /** Whether the container must not get these addresses. Called after `onAnswer`, and reports the denial itself. */
   withholds?(name: string, addresses: string[]): boolean;
   /** Whether a denial refuses the name of a container or a service, which no server is asked for. Reports the denial. */
   refusesLocal?(name: string, client: ClientPort): boolean;
-  /**
-   * Returns a promise if the answer for a name must be delayed, because weir's proxy for HTTP and TLS rules still has
-   * to load rules or a certificate for connections to it. The promise never rejects.
-   */
-  pending?(name: string): Promise<void> | undefined;
   /**
    * Returns undefined if the DNS server answers for a name, as usual. For a name that is reached through a company's
    * HTTP proxy, weir chooses the addresses itself. The promise resolves to them, or to undefined if the query fails.
@@ -33,7 +40,7 @@ export interface NameRules {
   /** Called with the name of a query that is not allowed. */
   onDenied?(name: string, client: ClientPort): void;
   /** Called with the name of a query that is sent to the server. */
-  onForwarded?(name: string, client: ClientPort): void;
+  onForwarded?(name: string, client: ClientPort, type: number): void;
   /** Whether the container is in audit mode: queries that are not allowed are reported, but still forwarded. */
   isAudited?(): boolean;
   /** The server to query instead of the container's, if the host no longer uses that one. */
@@ -43,13 +50,23 @@ export interface NameRules {
 }
 
 /** The rules of a container that may resolve every name, and whose answers allow nothing. */
-export const UNRESTRICTED: NameRules = { isAllowed: () => true, onAnswer: () => {} };
+export const UNRESTRICTED: NameRules = { isAllowed: () => true, onAnswer: () => undefined };
 
 /** The client's end of a connection to a DNS server. */
 export interface ClientPort {
   port: number;
   /** The IANA number of the protocol. */
   protocol: number;
+}
+
+export interface DnsClient extends ClientPort {
+  protocol: typeof TCP | typeof UDP;
+}
+
+/** A server that can answer a query, and the rules for its answer. */
+export interface Route {
+  server: string;
+  rules: NameRules;
 }
 
 /** The client, the server and the protocol of a query. */
@@ -75,31 +92,31 @@ export function passes(name: string, rules: NameRules, client: ClientPort): bool
 }
 
 /**
- * Passes the addresses and aliases in a response to `rules`, which allows them. Ignores an invalid one. Returns the
- * name if it has addresses, or the refusal that the container gets instead if the rules withhold them.
+ * Passes the addresses and aliases in a response to `rules`, which allows them, and calls `deliver` as soon as they can be
+ * used. It gets the refusal that takes the response's place, if there is one. An invalid response allows nothing.
  */
-export function report(response: Buffer, rules: NameRules): { name?: string; refusal?: Buffer } {
-  const question = parseQuestion(response);
-  if (question === undefined || !isSuccess(response)) return {};
-  const { name, end } = question;
-  const { addresses, targets, ttl } = readAnswer(response, question);
-  if (targets.length > 0) rules.onAlias?.(name, targets);
-  if (addresses.length === 0) return {};
-  rules.onAnswer(name, addresses, ttl);
-  if (rules.withholds?.(name, addresses) !== true) return { name };
-  return { refusal: refusalResponse(response.subarray(0, end), end, 'nameError') };
-}
-
-/** Reports a response, and calls `deliver` as soon as its addresses can be used, with the refusal if there is one. */
 export function reportAndDeliver(
   response: Buffer,
   rules: NameRules,
   deliver: (refusal?: Buffer) => void,
 ): void {
-  const { name, refusal } = report(response, rules);
-  const pending = name === undefined ? undefined : rules.pending?.(name);
-  if (pending === undefined) deliver(refusal);
-  else void pending.then(() => orIgnore(deliver));
+  const question = parseQuestion(response);
+  if (question === undefined || !isSuccess(response)) return deliver();
+  const { name, end } = question;
+  const { addresses, targets, ttl } = readAnswer(response, question);
+  if (targets.length > 0) rules.onAlias?.(name, targets);
+  if (addresses.length === 0) return deliver();
+  const pending = rules.onAnswer(name, addresses, ttl);
+  if (rules.withholds?.(name, addresses) === true)
+    return deliver(refusalResponse(response.subarray(0, end), end, 'nameError'));
+  if (pending === undefined) return deliver();
+  void pending.then((isUsable) => orIgnore(() => deliver(isUsable ? undefined : failureResponse(response))));
+}
+
+/** Calls `handle` at once, or when `prepared` has resolved. */
+export function whenPrepared(prepared: Promise<unknown> | undefined, handle: () => void): void {
+  if (prepared === undefined) handle();
+  else void prepared.then(() => orIgnore(handle));
 }
 
 /** Handles a query. If an exception occurs, which would otherwise end the process, the client gets no answer. */

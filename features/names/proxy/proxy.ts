@@ -9,11 +9,11 @@
 import { type AddressInfo, connect as connectHere, createServer, type Server, type Socket } from 'node:net';
 import { TCP } from '../../../base/core/index.ts';
 import { resetIfAborted } from '../../../base/kernel/index.ts';
-import type { BlockedNames } from '../blocked-names.ts';
+import type { BlockedQueries } from '../blocked/refusals.ts';
 import type { Resolve } from './answer.ts';
 import { serveConnection } from './connection.ts';
 import type { ContainerDns } from './container.ts';
-import type { NameRules, QueryEnds } from './name-rules.ts';
+import { type NameRules, type QueryEnds, whenPrepared } from './name-rules.ts';
 import { reset } from './stream.ts';
 
 /**
@@ -34,9 +34,11 @@ export interface Address {
 }
 
 export interface DnsProxyOptions {
-  blockedNames?: Pick<BlockedNames, 'filter' | 'isActive' | 'refuse'>;
+  blockedNames?: Pick<BlockedQueries, 'filter' | 'isActive' | 'refuse'>;
   /** Returns the function that resolves names for the container with this address. */
   resolverOf: (client: string) => Resolve;
+  /** Returns a promise if a connection has to wait until `rulesOf` and `gatewayOf` are up to date. */
+  prepare?: (client: string, server: string) => Promise<unknown> | undefined;
   /** Returns the DNS rules of a container for a server; undefined if it has none. */
   rulesOf?: (client: string, server: string) => NameRules | undefined;
   /** Returns the object that serves the connection if `server` is the container's gateway, else undefined. */
@@ -107,9 +109,13 @@ export class DnsProxy {
       client.open -= 1;
       this.#sockets.delete(socket);
     });
-    const gateway = this.#options.gatewayOf?.(address, host);
-    if (gateway === undefined) this.#serve(socket, address, { host, port });
-    else gateway.accept(socket);
+    socket.on('error', () => {});
+    whenPrepared(this.#options.prepare?.(address, host), () => {
+      if (socket.destroyed) return;
+      const gateway = this.#options.gatewayOf?.(address, host);
+      if (gateway === undefined) this.#serve(socket, address, { host, port });
+      else gateway.accept(socket);
+    });
   }
 
   #serve(socket: Socket, address: string, { host, port }: Address): void {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { answerWithName } from './answer.ts';
 import { ALLOWED, DENIED, describeResponse, queryFor, responseTo, TYPE } from './dns.test-support.ts';
-import { type NameRules, report, reportAndDeliver } from './name-rules.ts';
+import { type NameRules, reportAndDeliver } from './name-rules.ts';
 import { answerItself, handleQuery } from './query.ts';
 
 const QUERY = queryFor('api.example');
@@ -19,7 +19,7 @@ test('only servers whose rules allow a name are asked; if there is none, the fir
   assert.deepEqual([handle(DENIED, DENIED), handle()], ['api.example REFUSED', []]);
 });
 
-test('the agent answers questions for addresses that it chooses, and reports them first', async () => {
+test('the resolver answers questions for addresses that it chooses, and reports them first', async () => {
   const outcome = async (ownAddresses: NameRules['ownAddresses'], query = QUERY): Promise<unknown[]> => {
     const events: string[] = [];
     const rules = {
@@ -47,7 +47,7 @@ test('the agent answers questions for addresses that it chooses, and reports the
   assert.deepEqual([await outcome(undefined), await outcome(() => undefined)], [[false], [false]]);
 });
 
-test('an address that the agent has chosen does not reach the client if the rules withhold it', async () => {
+test('an address that the resolver has chosen does not reach the client if the rules withhold it', async () => {
   const rules = { ...ALLOWED, ownAddresses: async () => ['10.0.0.1'], withholds: () => true };
   const response = await new Promise<Buffer>((resolve) => void answerItself(QUERY, rules, true, resolve));
   assert.equal(describeResponse(response), 'api.example NXDOMAIN');
@@ -56,8 +56,8 @@ test('an address that the agent has chosen does not reach the client if the rule
 test('a response with addresses waits for the proxy, and one without does not', async () => {
   const delivered: string[] = [];
   let load = (): void => {};
-  const loaded = new Promise<void>((resolve) => void (load = resolve));
-  const rules = { ...ALLOWED, pending: () => loaded };
+  const loaded = new Promise<boolean>((resolve) => void (load = () => resolve(true)));
+  const rules = { ...ALLOWED, onAnswer: () => loaded };
   reportAndDeliver(responseTo(QUERY), rules, () => delivered.push('address'));
   reportAndDeliver(responseTo(QUERY, []), rules, () => delivered.push('empty'));
   await setImmediate();
@@ -67,14 +67,21 @@ test('a response with addresses waits for the proxy, and one without does not', 
   assert.deepEqual(delivered, ['empty', 'address']);
 });
 
-test('a response without aliases reports none', () => {
-  assert.equal(
-    report(responseTo(QUERY), { ...ALLOWED, onAlias: () => assert.fail('it has no alias') }).name,
-    'api.example',
+test('a response whose addresses cannot be allowed is replaced by SERVFAIL without them', async () => {
+  const rules = { ...ALLOWED, onAnswer: async () => false };
+  const refusal = await new Promise<Buffer | undefined>((resolve) =>
+    reportAndDeliver(responseTo(QUERY), rules, resolve),
   );
+  assert.deepEqual([describeResponse(refusal!), refusal!.length], ['api.example SERVFAIL', QUERY.length]);
 });
 
-test('the agent does not answer a query itself whose question it cannot read', () => {
+test('a response without aliases reports none', (context) => {
+  const [onAlias, deliver] = [context.mock.fn(), context.mock.fn()];
+  reportAndDeliver(responseTo(QUERY), { ...ALLOWED, onAlias }, deliver);
+  assert.deepEqual([onAlias.mock.callCount(), deliver.mock.callCount()], [0, 1]);
+});
+
+test('the resolver does not answer a query itself whose question it cannot read', () => {
   const rules = { ...ALLOWED, ownAddresses: async () => ['198.18.0.1'] };
   const cut = queryFor('a.example').subarray(0, -1);
   assert.equal(

@@ -4,7 +4,8 @@
  *
  * weir answers the names of its services and containers. With a rule such as `weir.egress=example.com`, it refuses all
  * names that no rule allows, so that they reach no server. The code of a refusal is REFUSED, or NXDOMAIN where REFUSED
- * would stall the client or end its search through the search domains.
+ * would stall the client or end its search through the search domains. A service that may send mail gets SERVFAIL,
+ * because after NXDOMAIN it would return the mail for good.
  */
 import { UDP } from '../../../base/core/index.ts';
 import { answerQuery, answerWithAll, type Resolve } from './answer.ts';
@@ -13,8 +14,8 @@ import {
   hasEdnsAt,
   HEADER,
   isPlainQuery,
-  QUESTION_END,
   parseQuestion,
+  questionType,
   refusalResponse,
 } from './message.ts';
 import { type ClientPort, type NameRules, orIgnore, passes, reportAndDeliver } from './name-rules.ts';
@@ -75,11 +76,12 @@ export function refuse(query: Buffer, rules: NameRules, client: ClientPort): Buf
   if (query.length < HEADER) return Buffer.alloc(0);
   const question = parseQuestion(query);
   if (question === undefined || !isPlainQuery(query)) return refusalResponse(query, question?.end);
-  const { name, end } = question;
+  const [{ name, end }, type] = [question, questionType(query, question)];
   if (passes(name, rules, client)) {
-    rules.onForwarded?.(name, client);
+    rules.onForwarded?.(name, client, type);
     return undefined;
   }
+  if (rules.isTemporary?.(name, type) === true) return refusalResponse(query, end, 'serverFailure');
   // musl ignores REFUSED and waits for five seconds. It has no EDNS, so such a query over UDP gets NXDOMAIN instead.
   const mayBeMusl = client.protocol === UDP && !hasEdnsAt(query, end);
   return refusalResponse(query, end, mayBeMusl || isSearch(name, rules) ? 'nameError' : 'refused');
@@ -89,7 +91,7 @@ export function refuse(query: Buffer, rules: NameRules, client: ClientPort): Buf
  * Returns whether a name may be one attempt of a search through the search domains. Such a name gets NXDOMAIN, because
  * a resolver ends its search at REFUSED.
  */
-function isSearch(name: string, rules: NameRules): boolean {
+export function isSearch(name: string, rules: NameRules): boolean {
   const domains = rules.searchDomains?.() ?? [];
   return domains.some((domain) => name.endsWith(`.${domain}`) || rules.isAllowed(`${name}.${domain}`));
 }
@@ -106,8 +108,7 @@ export function answerItself(
   reply: (response: Buffer) => void,
 ): boolean {
   const question = rules.ownAddresses && parseQuestion(query);
-  if (question === undefined || !ADDRESS_TYPES.has(query.readUInt16BE(question.end - QUESTION_END)))
-    return false;
+  if (question === undefined || !ADDRESS_TYPES.has(questionType(query, question))) return false;
   const answer = (addresses: readonly string[] | undefined): void => {
     const response =
       (addresses && answerWithAll(query, addresses, isDatagram, TTL_SECONDS)) ?? failureResponse(query);

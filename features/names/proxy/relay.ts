@@ -1,5 +1,5 @@
 /**
- * Forwards the UDP queries of containers without DNS rules, which the agent gets only to check them against block
+ * Forwards the UDP queries of containers without DNS rules, which the resolver gets only to check them against block
  * lists. Each leaves unchanged from a new socket in the container's own network namespace. So the container's policy
  * and routes apply, the server sees the container as its client, and the datapath reports the answer.
  */

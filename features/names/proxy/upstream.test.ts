@@ -133,7 +133,7 @@ test("a client with other rules gets its own answer, and each container its own 
   const { ports, ask, replies } = open(context);
   const learned: string[] = [];
   ask('a');
-  ask('a', { rules: { ...ALLOWED, onAnswer: (name) => learned.push(name) } });
+  ask('a', { rules: { ...ALLOWED, onAnswer: (name) => void learned.push(name) } });
   for (const at of [0, 1]) ports[0]!.answer(at);
   assert.deepEqual([replies.length, learned], [2, ['a']]);
   ask('a', { client: 'b' });

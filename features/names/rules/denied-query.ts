@@ -2,7 +2,7 @@
  * Builds the events for DNS queries that a container's rules deny, so that `weir observe` and the history show them
  * like dropped packets.
  *
- * Usually the datapath emits such events. But the agent decides on DNS queries, so it builds the event that the
+ * Usually the datapath emits such events. But the resolver decides on DNS queries, so the agent builds the event that the
  * datapath would emit. The fields that only a packet has, such as its length, are 0. In audit mode, a denied query is
  * reported but still forwarded. Two other events of the agent reuse this form: `refusedAnswerEvent` and `relayedEvent`.
  * The caller adds the `revision`: the version of the policy in force.

@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { monotonicClock } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
-import { compile } from '../../../policy/index.ts';
+import { stoppedClock } from '../../../base/process/process.test-support.ts';
+import { compile, ONLY_LABELS } from '../../../policy/index.ts';
+import { TYPE } from '../proxy/message.ts';
+import type { NameRules } from '../proxy/name-rules.ts';
 import {
   CLIENT,
   FLOATING,
@@ -22,39 +24,38 @@ import type { ProxiedNames } from './proxied-names.ts';
 
 const dns = [{ matchName: 'api.example' }, { matchName: 'listed.test' }];
 const rule = { egress: [{ toPorts: [{ ports: [{ port: '53', protocol: 'ANY' }], rules: { dns } }] }] };
+const PROTECT = [{ key: 'protect', value: 'shop', source: 'weir' }];
 const ADDRESSES = ['198.51.100.1'];
 const PORT = { port: 40_000, protocol: UDP };
 
-test('an address without an owner has no rules, and one without names has them only for forwarded queries', () => {
-  const { rules, datapath, endpoints } = rig({ rule });
+test('an address without an owner is refused, and one without names has rules only for forwarded queries', () => {
+  const { at, clients, datapath, endpoints } = rig({ rule });
   Object.assign(endpoints[1]!, { owner: undefined });
+  Object.assign(datapath.enforcement, { hasNames: () => false, allowsDns: () => false });
+  assert.deepEqual(at(OUTSIDE).searchDomains?.(), ['lan', 'corp.example']);
+  assert.equal(clients.direct(CLIENT, OUTSIDE, UDP), undefined);
   for (const client of ['10.0.0.99', LOCAL])
-    assert.deepEqual(
-      [rules.of(client, OUTSIDE, UDP), rules.ofForwarded(client, OUTSIDE, UDP)],
-      [undefined, undefined],
-    );
-  datapath.enforcement.hasNames = () => false;
-  assert.equal(rules.of(CLIENT, OUTSIDE, UDP), undefined);
-  assert.deepEqual(rules.ofForwarded(CLIENT, OUTSIDE, UDP)?.searchDomains?.(), ['lan', 'corp.example']);
+    for (const way of ['direct', 'forwarded'] as const)
+      assert.equal(clients[way](client, OUTSIDE, UDP)?.isAllowed('api.example'), false);
 });
 
 test('only answers of a server that Docker has configured or asks count, and none on an internal network', () => {
-  const outcome = (server: string, way: 'of' | 'ofForwarded', noWorld = false): unknown[] => {
-    const { rules, learned } = rig({ rule: LEARN, noWorld });
-    const found = rules[way](CLIENT, server, UDP)!;
-    found.onAnswer('api.example', ADDRESSES, 60);
+  const outcome = (server: string, way: 'direct' | 'at', noWorld = false): unknown[] => {
+    const { learned, ...ways } = rig({ rule: LEARN, noWorld });
+    const found = ways[way](server);
+    void found.onAnswer('api.example', ADDRESSES, 60);
     return [learned, found.movedTo];
   };
-  assert.deepEqual(outcome(OUTSIDE, 'of'), [['api.example'], `in place of ${OUTSIDE}`]);
-  assert.deepEqual(outcome(FOREIGN, 'ofForwarded'), [['api.example'], `in place of ${FOREIGN}`]);
-  assert.deepEqual(outcome(FOREIGN, 'of'), [[], undefined]);
-  assert.deepEqual(outcome(LOCAL, 'of', true)[0], []);
+  assert.deepEqual(outcome(OUTSIDE, 'direct'), [['api.example'], `in place of ${OUTSIDE}`]);
+  assert.deepEqual(outcome(FOREIGN, 'at'), [['api.example'], `in place of ${FOREIGN}`]);
+  assert.deepEqual(outcome(FOREIGN, 'direct'), [[], undefined]);
+  assert.deepEqual(outcome(LOCAL, 'direct', true)[0], []);
 });
 
 test('the target of an allowed alias can be resolved, and its addresses count for the alias', () => {
-  const { at, rules, learned, limited } = rig({ rule });
+  const { at, direct, learned, limited } = rig({ rule });
   const targets = ['cdn.test', 'listed.test'].map((name) => ({ name, ttl: 600 }));
-  rules.of(CLIENT, FOREIGN, UDP)!.onAlias?.('api.example', targets);
+  direct(FOREIGN).onAlias?.('api.example', targets);
   assert.deepEqual(
     ['api.example', 'cdn.test'].map((name) => at(OUTSIDE).isAllowed(name)),
     [true, false],
@@ -66,30 +67,27 @@ test('the target of an allowed alias can be resolved, and its addresses count fo
     ['listed.test', ['listed.test', 'unlisted.example', 'api.example']],
     ['audited.test', ['audited.test']],
   ] as const) {
-    at(OUTSIDE).onAnswer(name, ADDRESSES, 60);
+    void at(OUTSIDE).onAnswer(name, ADDRESSES, 60);
     assert.deepEqual(learned.splice(0), expected);
   }
-  at(OUTSIDE).onAnswer('api.example', [...ADDRESSES, '198.51.100.2'], 60);
+  void at(OUTSIDE).onAnswer('api.example', [...ADDRESSES, '198.51.100.2'], 60);
   assert.deepEqual(limited, ['api.example 198.51.100.2']);
 });
 
-test('an answer waits while the proxy loads rules, or the site of its name or alias', async () => {
-  const { at, onAnswer, redirect } = rig({ rule });
+test('an answer waits while the proxy loads the rules of its container', async (context) => {
+  stoppedClock(context);
+  const { at, redirect, asked, publisher } = rig({
+    rule: { egress: [{ toFQDNs: [{ matchName: 'api.example' }] }] },
+  });
   let load = (): void => {};
-  const loading = new Promise<void>((resolve) => void (load = resolve));
-  onAnswer.add((name) => (name === 'api.example' ? loading : undefined));
-  at(OUTSIDE).onAlias?.('api.example', [{ name: 'cdn.test', ttl: 600 }]);
-  assert.equal(at(OUTSIDE).pending?.('listed.test'), undefined);
-  const waiting = [at(OUTSIDE).pending?.('cdn.test')];
-  Object.assign(redirect, { loading });
-  waiting.push(at(OUTSIDE).pending?.('listed.test'));
-  let done = 0;
-  for (const each of waiting) void each?.then(() => done++);
-  await setImmediate();
-  assert.equal(done, 0);
+  redirect.loading = new Promise<void>((resolve) => void (load = resolve));
+  assert.equal(await at(OUTSIDE).onAnswer('api.example', ADDRESSES, 60), true);
+  assert.deepEqual(asked.splice(0), [{ topic: 'prepare', names: ['api.example'] }]);
+  redirect.loading = undefined;
   load();
   await setImmediate();
-  assert.equal(done, 2);
+  publisher.update();
+  assert.equal(at(OUTSIDE).onAnswer('api.example', ['198.51.100.2'], 60), undefined);
 });
 
 test('a denied name is refused with the number of its rule, although another rule allows all names', () => {
@@ -108,7 +106,7 @@ test('a denied name is refused with the number of its rule, although another rul
 test('audit mode of the client or the host forwards denied names, but not to a server that refuses the client', () => {
   const audited = (own: boolean, audit: boolean): unknown[] => {
     const { at, endpoints, datapath } = rig({ rule, noWorld: true });
-    Object.assign(endpoints[0]!.owner, { audit: own });
+    Object.assign(endpoints[0]!.owner!, { audit: own });
     Object.assign(datapath, { audit });
     return [LOCAL, OUTSIDE].map((server) => at(server).isAudited?.());
   };
@@ -123,30 +121,38 @@ test('audit mode of the client or the host forwards denied names, but not to a s
 });
 
 test('a change of policy, owner or endpoint applies at once, and one of the server within a second', (context) => {
-  let now = 0;
-  context.mock.method(monotonicClock, 'now', () => now);
+  const pass = stoppedClock(context);
   const changes: ((parts: ReturnType<typeof rig>) => unknown)[] = [
-    ({ datapath }) =>
-      Object.assign(datapath.enforcement, { compiled: compile([{ endpointSelector: {}, egress: [{}] }]) }),
-    ({ endpoints: [client] }) => Object.assign(client!, { owner: { ...client!.owner, groups: [2] } }),
-    ({ endpoints }) =>
-      Object.assign(endpoints, [{ ...endpoints[0], owner: { ...endpoints[0]!.owner, groups: [2] } }]),
+    ({ datapath: { enforcement }, publisher }) => {
+      Object.assign(enforcement, { compiled: compile([{ endpointSelector: {}, egress: [{}] }]) });
+      enforcement.onApplied.emit();
+      publisher.noteChange();
+    },
+    ({ endpoints: [client], publisher }) =>
+      publisher.noteEndpoint(Object.assign(client!, { owner: { ...client!.owner, groups: [2] } })),
+    ({ endpoints, publisher }) => {
+      publisher.noteEndpoint(endpoints[0]!);
+      Object.assign(endpoints, [{ ...endpoints[0], owner: { ...endpoints[0]!.owner!, groups: [2] } }]);
+      publisher.noteEndpoint(endpoints[0]!);
+    },
     ({ endpoints: [, server] }) => {
-      Object.assign(server!.owner, { network: 2 });
-      now += 1_000;
+      Object.assign(server!, { owner: { ...server!.owner, network: 2 } });
+      pass(1_000);
     },
   ];
   for (const [at, change] of changes.entries()) {
     const parts = rig({ rule: LEARN });
-    const isAllowed = (): boolean => parts.rules.of(CLIENT, LOCAL, UDP)!.isAllowed('api.example');
+    const isAllowed = (): boolean => {
+      parts.publisher.update();
+      return parts.clients.direct(CLIENT, LOCAL, UDP)!.isAllowed('api.example');
+    };
     assert.equal(isAllowed(), true);
     change(parts);
     assert.equal(isAllowed(), false, `change ${at}`);
   }
 });
 
-test('equal queries within a second share their rules, so that they can share one answer', (context) => {
-  context.mock.method(monotonicClock, 'now', () => 0);
+test('equal queries share their rules while nothing changes, so that they can share one answer', () => {
   const { at } = rig({ rule });
   const first = at(OUTSIDE);
   at(LOCAL);
@@ -155,25 +161,27 @@ test('equal queries within a second share their rules, so that they can share on
 
 test('with an upstream proxy, the agent chooses addresses in place of a trusted server, and audits unlisted names', async () => {
   const proxiedNames = sketchOf<ProxiedNames>({
+    directDomains: [],
     addressesOf: async (_name, { isAudited }) => [isAudited ? 'audited' : 'by rules'],
   });
+  const named = {
+    egress: [...rule.egress, { toFQDNs: [{ matchName: 'api.example' }, { matchName: 'a.corp.example' }] }],
+  };
   const chosen = async (name: string, setup: Partial<Setup>, audit?: 'client' | 'host', server = OUTSIDE) => {
-    const { rules, endpoints, datapath } = rig({ rule, proxiedNames, ...setup });
+    const { direct, endpoints, datapath } = rig({ rule: named, proxiedNames, ...setup });
     if (audit !== undefined)
-      Object.assign(audit === 'host' ? datapath : endpoints[0]!.owner, { audit: true });
-    return (await rules.of(CLIENT, server, UDP)!.ownAddresses?.(name))?.join();
+      Object.assign(audit === 'host' ? datapath : endpoints[0]!.owner!, { audit: true });
+    return (await direct(server).ownAddresses?.(name))?.join();
   };
   assert.deepEqual(
     [await chosen('other.test', {}, 'client'), await chosen('other.test', {}, 'host')],
     ['audited', 'audited'],
   );
-  for (const result of [
-    chosen('other.test', {}),
-    chosen('api.example', {}, 'host'),
-    chosen('a.corp.example', {}, 'host'),
-  ])
+  for (const result of [chosen('api.example', {}, 'host'), chosen('a.corp.example', {}, 'host')])
     assert.equal(await result, 'by rules');
   for (const result of [
+    chosen('other.test', {}),
+    chosen('b.corp.example', {}, 'host'),
     chosen('api.example', { proxiedNames: undefined }),
     chosen('api.example', { noWorld: true }),
     chosen('api.example', {}, undefined, FOREIGN),
@@ -196,4 +204,38 @@ test('a name that is denied on a port does not resolve to an address at which th
   assert.deepEqual(outcome('api.example:22', OUTSIDE), [false, 0]);
   for (const entry of ['other.example:22', 'api.example:443', 'api.example:3000 PUT', '*:22'])
     assert.deepEqual(outcome(entry, HOST), [false, 0], entry);
+});
+
+test('the rules for a public server that the client has chosen need no question, and follow its CIDR', () => {
+  const [toCIDR, servers] = [['203.0.113.0/25'], [FOREIGN, '203.0.113.200']];
+  const allows = (rules?: NameRules): unknown => rules?.isAllowed('api.example');
+  for (const [each, expected] of [
+    [{ ...LEARN, egressDeny: [{ toCIDR }] }, [false, true]],
+    [
+      {
+        labels: PROTECT,
+        egress: [...rule.egress, { toCIDR, toPorts: [{ ports: [{ port: '53', protocol: 'UDP' }] }] }],
+      },
+      [true, false],
+    ],
+    [rule, [false, false]],
+  ] as const) {
+    const { clients, publisher, direct } = rig({ rule: each });
+    publisher.update();
+    assert.deepEqual(
+      servers.map((server) => allows(clients.direct(CLIENT, server, UDP))),
+      expected,
+    );
+    assert.deepEqual(servers.map(direct).map(allows), expected, 'after a question');
+  }
+});
+
+test('a protected service gets temporary errors, any other container once it sends mail, and a sandbox never', () => {
+  const temporary = (setup: Setup): unknown[] => {
+    const rules = rig(setup).at(OUTSIDE);
+    return [TYPE.A, TYPE.MX, TYPE.A].map((type) => rules.isTemporary?.('bob.example', type));
+  };
+  assert.deepEqual(temporary({ rule: { ...rule, labels: PROTECT } }), [true, true, true]);
+  assert.deepEqual(temporary({ rule }), [false, true, true]);
+  assert.deepEqual(temporary({ rule, labels: [`${ONLY_LABELS}=true`] }), [false, false, false]);
 });

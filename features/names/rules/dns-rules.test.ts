@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { meshIdentity } from '../../../base/identity/index.ts';
+import { stoppedClock } from '../../../base/process/process.test-support.ts';
+import { TYPE } from '../proxy/message.ts';
 import {
-  CLIENT,
   FOREIGN,
   HOST,
   INSIDE,
@@ -70,22 +71,23 @@ test('a client with only a secret gets the answers that it would get from Docker
   const setup = { rule, ingress: 'host', hasSecret: true } as const;
   assert.deepEqual(answering(setup, [HOST, '127.0.0.1', OUTSIDE]), [HOST, '127.0.0.1', OUTSIDE]);
   assert.deepEqual(answering({ ...setup, noWorld: true }, [HOST, OUTSIDE]), []);
-  const { rules } = rig({ rule, hasSecret: true });
-  const isAllowed = (server: string): boolean => rules.of(CLIENT, server, UDP)!.isAllowed('api.example');
+  const { direct } = rig({ rule, hasSecret: true });
+  const isAllowed = (server: string): boolean => direct(server).isAllowed('api.example');
   assert.deepEqual([LOCAL, OUTSIDE, '203.0.113.53'].map(isAllowed), [false, true, true]);
 });
 
 test('reports the server that a client uses, and a query that only audit mode of the server allows', () => {
   const audited = ['app=bot', 'host'].map((ingress) => {
     const { at, denied, used } = rig({ rule: LEARN, ingress, audit: true });
-    at(HOST).onForwarded?.('api.example', { port: 40_000, protocol: UDP });
+    at(HOST).onForwarded?.('api.example', { port: 40_000, protocol: UDP }, TYPE.A);
     assert.deepEqual(used, [`1 ${LOCAL} 5353 ${UDP}`]);
     return denied.map(({ direction, isAudited, server }) => `${direction} ${isAudited} ${server.address}`);
   });
   assert.deepEqual(audited, [[], [`ingress true ${LOCAL}`]]);
 });
 
-test('a server in audit mode answers although its label denies the client, and is reported as used once', () => {
+test('a server in audit mode answers although its label denies the client, and is reported as used', (context) => {
+  stoppedClock(context);
   const setup = { rule: LEARN, ingress: 'host' };
   assert.deepEqual(answering({ ...setup, audit: true }, [LOCAL, REMOTE]), [LOCAL]);
   const { at, datapath, denied, used } = rig(setup);
@@ -93,13 +95,17 @@ test('a server in audit mode answers although its label denies the client, and i
   for (const rules of [at(REMOTE), at(OUTSIDE)])
     for (const name of ['a.example', 'b.example']) {
       assert.equal(rules.isAllowed(name), true);
-      rules.onForwarded?.(name, { port: 40_000, protocol: UDP });
+      rules.onForwarded?.(name, { port: 40_000, protocol: UDP }, TYPE.A);
     }
   assert.deepEqual(
     denied.map(({ name, server }) => `${name} ${server.address}`),
     [`a.example ${REMOTE}`, `b.example ${REMOTE}`],
   );
-  assert.deepEqual(used, [`1 ${REMOTE} 53 ${UDP}`, `1 ${OUTSIDE} 53 ${UDP}`]);
+  // Only a server that would deny the queries is reported for each of them.
+  assert.deepEqual(
+    used,
+    [REMOTE, REMOTE, OUTSIDE].map((server) => `1 ${server} 53 ${UDP}`),
+  );
 });
 
 test('a service answers only if each of its backends accepts the client', () => {
@@ -110,9 +116,9 @@ test('a service answers only if each of its backends accepts the client', () => 
   assert.equal(at(SERVICE).isAllowed('api.example'), false);
 });
 
-test('the agent does not take a query to a bridge of the host, unless Docker would, nor to another cluster', () => {
-  const { at, rules, datapath } = rig({ rule: LEARN });
-  const isAllowed = (server: string): boolean => rules.of(CLIENT, server, UDP)!.isAllowed('api.example');
+test('the resolver does not take a query to a bridge of the host, unless Docker would, nor to another cluster', () => {
+  const { at, direct, datapath } = rig({ rule: LEARN });
+  const isAllowed = (server: string): boolean => direct(server).isAllowed('api.example');
   assert.deepEqual(
     [isAllowed(FOREIGN), isAllowed(INSIDE), at(INSIDE).isAllowed('api.example')],
     [true, false, true],
@@ -125,8 +131,8 @@ test('the agent does not take a query to a bridge of the host, unless Docker wou
 test('a server counts as being on the network of the client only if they share an open one', () => {
   const isAllowed = (own: number[], network: number, groups: number[], noWorld = false): boolean => {
     const { at, endpoints } = rig({ rule: LEARN, noWorld, ...(noWorld && { audit: true }) });
-    Object.assign(endpoints[0]!.owner, { groups: own });
-    Object.assign(endpoints[1]!.owner, { network, groups });
+    Object.assign(endpoints[0]!.owner!, { groups: own });
+    Object.assign(endpoints[1]!.owner!, { network, groups });
     return at(LOCAL).isAllowed('api.example');
   };
   assert.deepEqual(
@@ -157,10 +163,10 @@ test("a refused query is blamed on a server's rules only if those of the client 
 
 test("a client on a bridge may ask a bridge's server itself, since Docker then decides, and no other client may", () => {
   const isAllowed = (bridged: number[], server: string): boolean => {
-    const { rules, endpoints } = rig({ rule: LEARN });
+    const { direct, endpoints } = rig({ rule: LEARN });
     Object.assign(endpoints[1]!, { addresses: [FOREIGN] });
     for (const at of bridged) Object.assign(endpoints[at]!, { isBridged: true });
-    return rules.of(CLIENT, server, UDP)!.isAllowed('api.example');
+    return direct(server).isAllowed('api.example');
   };
   assert.deepEqual([isAllowed([0], INSIDE), isAllowed([], INSIDE)], [true, false]);
   assert.deepEqual(
@@ -195,7 +201,7 @@ test("a name that the client's label denies is blamed on the client, although th
 });
 
 test('a client may ask a server on a bridge that Docker has configured for it', () => {
-  const { rules, endpoints } = rig({ rule: LEARN });
+  const { direct, endpoints } = rig({ rule: LEARN });
   Object.assign(endpoints[1]!, { isBridged: true });
-  assert.equal(rules.of(CLIENT, LOCAL, UDP)!.isAllowed('api.example'), true);
+  assert.equal(direct(LOCAL).isAllowed('api.example'), true);
 });

@@ -28,7 +28,7 @@ const BALANCED: Balanced = {
 function datapathWith(ports: Published[], balanced: Balanced[], cidrs: string[] = []): Datapath {
   return sketchOf<Datapath>({
     ...{ ports: { list: () => ports }, balancer: { forDns: () => balanced } },
-    ...{ endpoints: { list: () => [] }, overlay: { list: () => new Map() } },
+    ...{ endpoints: { withAddress: () => undefined }, overlay: { list: () => new Map() } },
     object: { maps: { bridged: new Map(), endpoint: new Map(), ipcache: new Map(), node: new Map() } },
     ipcache: { sources: { host: [HOST], nodes: [{ address: '192.0.2.3' }, { address: NODE }] } },
     enforcement: { ranges: cidrs.map((cidr, at) => ({ cidr, id: 1000 + at, labels: [`cidr:${cidr}`] })) },

@@ -1,7 +1,7 @@
 /**
  * Finds out who really receives a DNS query that a container has sent to an address.
  *
- * The agent forwards such queries from the host, so it has to apply the container's rules to them itself
+ * The resolver forwards such queries from the host, so weir has to apply the container's rules to them itself
  * (dns-rules.ts). But the address may be a published port or a load-balanced service, and the rules are about the
  * containers behind it. This file returns each possible receiver as a `Peer`: its identity and its labels. `datapath`
  * has the current containers, ports and services.
@@ -13,8 +13,10 @@ import type { Peer } from '../../../policy/index.ts';
 
 const DNS_PORT = 53;
 const ANY = { 4: '0.0.0.0', 6: '::' } as const;
+const WORLD: Peer = { id: RESERVED.world, labels: ['reserved:world'] };
 
 interface Target {
+  /** Empty for `publicServer`. */
   address: string;
   port: number;
   /** Whether the query is sent to a published port of the host. */
@@ -32,7 +34,8 @@ export interface DnsServer extends Target {
 }
 
 /** Returns the container behind a published port, all backends of a service, or else the server with this address. */
-export function serversAt(datapath: Datapath, address: string, protocol: number): DnsServer[] {
+export function serversAt(datapath: Datapath, server: string, protocol: number): DnsServer[] {
+  const [address = ''] = server.split('%'); // This removes the interface from a link-local address.
   const targets = serverTargets(datapath, address, protocol === TCP ? 'tcp' : 'udp');
   const found = targets.length > 0 ? targets : [{ address, port: DNS_PORT, published: false }];
   return found.map((target) => ({
@@ -40,6 +43,12 @@ export function serversAt(datapath: Datapath, address: string, protocol: number)
     ...serverAt(datapath, target.address),
     isAuthenticated: isAuthenticated(datapath.object.maps, target.address),
   }));
+}
+
+/** Returns a server on the internet for which this is the narrowest CIDR of the rules; without one, any other. */
+export function publicServer({ enforcement }: Datapath, cidr: string | undefined): DnsServer {
+  const peer = enforcement.ranges.find((range) => range.cidr === cidr) ?? WORLD;
+  return { address: '', port: DNS_PORT, published: false, isAuthenticated: false, peer };
 }
 
 /** Returns the backends to which port 53 of the address `to` is forwarded; none if it is an ordinary address. */
@@ -73,7 +82,7 @@ function serverTargets(
 }
 
 function serverAt(datapath: Datapath, address: string): Pick<DnsServer, 'peer' | 'container' | 'isBridged'> {
-  const local = datapath.endpoints.list().find(({ addresses }) => addresses.includes(address));
+  const local = datapath.endpoints.withAddress(address);
   const container = local?.owner ?? datapath.overlay.list().get(address);
   if (container === undefined) return { peer: machineAt(datapath, address) };
   return {
@@ -92,8 +101,7 @@ function machineAt({ enforcement, ipcache }: Datapath, address: string): Peer {
   if (ipcache.sources.host.includes(address)) return { id: RESERVED.host, labels: ['reserved:host'] };
   const containingRanges = enforcement.ranges.filter(({ cidr }) => cidrContains(parseCidr(cidr), address));
   const closest = containingRanges.toSorted((a, b) => parseCidr(b.cidr).length - parseCidr(a.cidr).length)[0];
-  if (!ipcache.sources.nodes.some((node) => node.address === address))
-    return closest ?? { id: RESERVED.world, labels: ['reserved:world'] };
+  if (!ipcache.sources.nodes.some((node) => node.address === address)) return closest ?? WORLD;
   const range = closest && { cidr: closest.cidr, range: closest.id };
   return { id: RESERVED['remote-node'], labels: ['reserved:remote-node'], ...range };
 }

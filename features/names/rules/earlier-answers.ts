@@ -3,41 +3,34 @@
  *
  * Such a rule allows the addresses in the DNS answers that a container gets. But many programs resolve a name once and
  * keep the address, so a rule that the user adds later would never allow it. This file therefore remembers the answers
- * that containers get. When the rules change, it treats these answers as if they arrived now, with the same checks of
- * name and server.
- *
- * `client` is a container's address.
+ * that containers get. When the rules change, it allows those of trusted servers (dns-rules.ts) as if they arrived now.
+ * For a while, it also allows those of queries that were on their way during the change, which the new rules have not seen.
  */
-import { pairText, UDP } from '../../../base/core/index.ts';
-import { DOCKER_DNS } from '../../../network/datapath/index.ts';
+import { monotonicClock, pairText, remembering } from '../../../base/core/index.ts';
+import { DOCKER_DNS, type Endpoint } from '../../../network/datapath/index.ts';
 import { ResolvedNames } from '../../../observe/index.ts';
+import { type CompiledPolicy, SubjectPolicy } from '../../../policy/index.ts';
 import type { LearnedNames } from '../learned/learned-names.ts';
 import type { NamesOptions } from '../options.ts';
-import { type NameRules, orIgnore } from '../proxy/name-rules.ts';
+import { orIgnore } from '../proxy/name-rules.ts';
 import type { SeenQuery } from '../seen/seen-queries.ts';
-import type { DnsRules } from './dns-rules.ts';
+import { gatewayServers } from './gateways.ts';
 
-interface Options extends Pick<NamesOptions, 'datapath' | 'endpoints' | 'files' | 'runtime'> {
-  learnedNames: Pick<LearnedNames, 'has'>;
-  /** Returns the ID of the container that has an address. */
-  containerAt: (address: string) => string | undefined;
-  /** Returns the servers that get a client's queries if it sends them to its gateway, else none. */
-  serversBehind: (client: string, server: string) => readonly string[];
-}
+/** A query that is older than a change of the rules gets its answer within this time, or its client gives up. */
+const LATE_MS = 10_000;
 
-type Rules = Pick<DnsRules, 'of' | 'ofForwarded'>;
-
-/** Treats an earlier answer as a new one. Its time to live is unknown, and counts as 0. */
-function replay(rules: NameRules | undefined, name: string, address: string): void {
-  if (rules?.isAllowed(name) !== true) return;
-  rules.onAnswer(name, [address], 0);
-  void rules.pending?.(name);
+interface Options extends Pick<NamesOptions, 'datapath' | 'runtime'> {
+  learnedNames: Pick<LearnedNames, 'add' | 'has' | 'save'>;
+  /** Returns the servers that Docker queries from the host for a container. */
+  hostServersOf: (endpoint: Endpoint) => readonly string[];
 }
 
 export class EarlierAnswers {
   readonly #options: Options;
   /** The answers so far, by container ID, client address and server. */
   readonly #answers = new ResolvedNames();
+  /** Allows an answer under the latest policy, until a time. It returns whether the answer is new. */
+  #latest: { learn: (key: string, name: string, address: string) => boolean; until: number } | undefined;
 
   constructor(options: Options) {
     this.#options = options;
@@ -45,53 +38,62 @@ export class EarlierAnswers {
 
   /** Remembers the addresses of an answer that a container has got. */
   add({ client, server, dns, isForgeable }: SeenQuery): void {
-    if (isForgeable === true) return;
-    const container = dns.addresses.length === 0 ? undefined : this.#options.containerAt(client.address);
+    if (isForgeable === true || dns.addresses.length === 0) return;
+    const container = this.#options.datapath.endpoints.withAddress(client.address)?.owner?.containerId;
     if (container === undefined) return;
     const key = pairText(container, pairText(client.address, server.address));
     this.#answers.add(key, dns.query, dns.addresses);
-  }
-
-  /** Allows the addresses of the names that rules now contain. Never throws: the rules are in force already. */
-  allow(dnsRules: Rules): void {
-    orIgnore(() => this.#allow(dnsRules));
-  }
-
-  #allow(dnsRules: Rules): void {
-    const { datapath, learnedNames, containerAt } = this.#options;
-    const { enforcement, endpoints } = datapath;
-    const { names } = enforcement.compiled;
-    if (names.isEmpty) return; // This runs for each new container, and the rest visits all identities.
-    const identities = enforcement.identities.local
-      .map(({ id }) => id)
-      .filter((id) => enforcement.hasNames(id));
-    const containersWithNameRules = new Set(
-      endpoints.withIdentity(identities).flatMap(({ owner }) => owner?.containerId ?? []),
-    );
-    if (containersWithNameRules.size === 0) return;
-    for (const { container: key, name, address } of this.#answers.all()) {
-      const [container = '', client = '', server = ''] = key.split(' ');
-      if (!containersWithNameRules.has(container) || names.selecting(name).length === 0) continue;
-      if (containerAt(client) !== container || learnedNames.has({ container, name, address })) continue;
-      replay(this.#toNameRules(dnsRules, container, client, server), name, address);
-    }
+    const { learn, until = 0 } = this.#latest ?? {};
+    if (learn === undefined || monotonicClock.now() > until) return;
+    orIgnore(() => {
+      const added = dns.addresses.filter((address) => learn(key, dns.query, address));
+      if (added.length > 0) this.#options.learnedNames.save();
+    });
   }
 
   /**
-   * Returns the rules that judge an earlier answer. Returns undefined for a container without rules on names, whose
-   * answers must not allow anything for others.
+   * Records the addresses of the names that a policy contains. If that is not in force yet, they are allowed in the same
+   * step. Never throws, because the change of the rules must go on.
    */
-  #toNameRules(dnsRules: Rules, container: string, client: string, server: string): NameRules | undefined {
-    const rules = dnsRules.of(client, server, UDP);
-    if (rules === undefined) return undefined;
-    // The gateway and Docker's server only forward queries, so the rules for the first server behind them apply.
-    const [behind] = this.#options.serversBehind(client, server);
-    if (behind !== undefined) return dnsRules.ofForwarded(client, behind, UDP);
-    if (server !== DOCKER_DNS) return rules;
-    const { endpoints, files, runtime } = this.#options;
-    const sandbox = endpoints.sandboxOf(client);
-    const path = sandbox === undefined ? undefined : runtime.namespaceOf(sandbox);
-    const upstream = path === undefined ? undefined : files.dnsServers.hostServersOf(path, container)?.[0];
-    return upstream === undefined ? undefined : dnsRules.ofForwarded(client, upstream, UDP);
+  allow(policy: CompiledPolicy): void {
+    this.#latest = undefined;
+    if (!policy.names.isEmpty) orIgnore(() => this.#allow(policy));
+  }
+
+  #allow(policy: CompiledPolicy): void {
+    const { learnedNames } = this.#options;
+    const counts = remembering((key: string) => this.#counts(key, policy));
+    const learn = (key: string, name: string, address: string): boolean => {
+      const container = key.slice(0, key.indexOf(' '));
+      if (!policy.names.selects(name) || learnedNames.has({ container, name, address }) || !counts(key))
+        return false;
+      // The time to live is unknown, and counts as 0.
+      learnedNames.add(name, [address], 0, container);
+      return true;
+    };
+    this.#latest = { learn, until: monotonicClock.now() + LATE_MS };
+    for (const { container: key, name, address } of this.#answers.all()) learn(key, name, address);
+    learnedNames.save();
+  }
+
+  /** Whether the answers with this key are from a trusted server, for a running container that has rules with DNS names. */
+  #counts(key: string, policy: CompiledPolicy): boolean {
+    const { datapath, hostServersOf, runtime } = this.#options;
+    const [container = '', client = '', server = ''] = key.split(' ');
+    const endpoint = datapath.endpoints.withAddress(client);
+    if (endpoint?.owner?.containerId !== container || endpoint.owner.noWorld) return false;
+    const { identity: id, labels } = endpoint.owner;
+    const { hasNames, hasSecrets } = new SubjectPolicy(
+      policy,
+      { id, labels },
+      [],
+      datapath.enforcement.context,
+    );
+    if (!hasNames && !hasSecrets) return false;
+    // Docker's server and the gateway only forward queries, to servers that are trusted.
+    if (server === DOCKER_DNS) return hostServersOf(endpoint).length > 0;
+    return (
+      gatewayServers(this.#options, endpoint).has(server) || runtime.dnsServersOf(container).includes(server)
+    );
   }
 }

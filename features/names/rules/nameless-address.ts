@@ -12,7 +12,7 @@ type Sources = Pick<Datapath, 'enforcement' | 'endpoints' | 'ipcache'>;
 /** Whether the datapath cannot recognise an address by the name that has resolved to it. */
 export function isNameless({ enforcement, endpoints, ipcache }: Sources, address: string): boolean {
   return (
-    enforcement.namesOf(address).length === 0 ||
+    enforcement.named.namesOf(address).length === 0 ||
     endpoints.hasAddress(address) ||
     ipcache.sources.floating.includes(address)
   );

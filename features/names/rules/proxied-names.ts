@@ -25,6 +25,7 @@ import {
   PUBLIC_NAMES,
   selectsName,
 } from '../../../policy/index.ts';
+import { isProxyable } from './proxyable.ts';
 
 /** The time limit of a lookup. Clients repeat their query after two seconds or more. */
 const TIMEOUT_MS = 1_500;
@@ -38,9 +39,6 @@ const MAX_RUNNING = 512;
 const LOCAL = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '::/127', 'fe80::/10', ...METADATA].map(
   parseCidr,
 );
-const LOCAL_DOMAINS = ['localhost', 'weir'];
-/** Matches a name with a dot that the proxy cannot read as an address, as it would `10.0.0.1` or `0x7f.0x1`. */
-const SERVER_NAME = /^([-\w]+\.)+(?!(\d+|0x[\da-f]*)$)[-\w]+$/;
 
 /** The destinations that are reached without the proxy. */
 export interface ProxyExceptions {
@@ -73,13 +71,13 @@ export interface NameClient {
 export class ProxiedNames {
   readonly #options: ProxiedNamesOptions;
   readonly #real: Pick<RealAddresses, 'of'>;
-  readonly #directDomains: string[];
+  readonly directDomains: readonly string[];
   readonly #directRanges: Cidr[];
 
   constructor(options: ProxiedNamesOptions) {
     this.#options = options;
     this.#real = options.real ?? new RealAddresses();
-    this.#directDomains = [...LOCAL_DOMAINS, ...options.exceptions.domains];
+    this.directDomains = options.exceptions.domains;
     this.#directRanges = [...LOCAL, ...options.exceptions.cidrs.map(parseCidr)];
   }
 
@@ -89,9 +87,10 @@ export class ProxiedNames {
    * undefined if no synthetic address is left.
    */
   addressesOf(name: string, client: NameClient): Promise<string[] | undefined> | undefined {
-    const isExcepted = this.#directDomains.some((each) => each === '*' || `.${name}`.endsWith(`.${each}`));
-    if (isExcepted || !SERVER_NAME.test(name)) return undefined;
-    return client.isAudited || isNameAllowed(name, client.rules) ? this.#choose(name, client) : undefined;
+    if (!isProxyable(name, this.directDomains)) return undefined;
+    return client.isAudited || isNameAllowed(name, allowedNames(client.rules))
+      ? this.#choose(name, client)
+      : undefined;
   }
 
   /**
@@ -106,7 +105,8 @@ export class ProxiedNames {
         isInside(address) ||
         // The Docker label `weir.egress=*` allows all names, but only their public addresses. So a private address
         // needs another rule for the name.
-        (!isOnInternet(address, site) && !isNameAllowed(name, rules, { forPrivateAddress: true })) ||
+        (!isOnInternet(address, site) &&
+          !isNameAllowed(name, allowedNames(rules, { forPrivateAddress: true }))) ||
         isDenied(address, rules),
     );
     if (unproxied.length > 0) return unproxied;
@@ -116,22 +116,22 @@ export class ProxiedNames {
 }
 
 /**
- * Whether a rule allows a name, or has a secret for it: a credential that weir inserts into requests to that name. With
- * `forPrivateAddress`, rules that allow only public addresses do not count, such as `weir.egress=*` (`PUBLIC_NAMES`).
+ * Returns the selectors of the names that rules allow, or have a secret for: a credential that weir inserts into requests
+ * to that name. With `forPrivateAddress`, rules that allow only public addresses do not count, such as `weir.egress=*`
+ * (`PUBLIC_NAMES`).
  */
-function isNameAllowed(
-  name: string,
-  rules: readonly CompiledRule[],
-  { forPrivateAddress = false } = {},
-): boolean {
-  return rules.some(({ items, rule }) =>
-    [
-      ...items.egress.flatMap(({ verdict, peers }) =>
-        verdict === 'allow' && !(forPrivateAddress && peers.isOnlyPublic) ? peers.names : [],
-      ),
-      ...(rule.secret?.names ?? []),
-    ].some((selector) => !(forPrivateAddress && selector === PUBLIC_NAMES) && selectsName(selector, name)),
-  );
+export function allowedNames(rules: readonly CompiledRule[], { forPrivateAddress = false } = {}): string[] {
+  const selectors = rules.flatMap(({ items, rule }) => [
+    ...items.egress.flatMap(({ verdict, peers }) =>
+      verdict === 'allow' && !(forPrivateAddress && peers.isOnlyPublic) ? peers.names : [],
+    ),
+    ...(rule.secret?.names ?? []),
+  ]);
+  return selectors.filter((selector) => !(forPrivateAddress && selector === PUBLIC_NAMES));
+}
+
+function isNameAllowed(name: string, selectors: readonly string[]): boolean {
+  return selectors.some((selector) => selectsName(selector, name));
 }
 
 /**

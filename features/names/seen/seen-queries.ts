@@ -2,8 +2,8 @@
  * Reports each answered DNS query of a container once, so that `weir observe` can show it as a flow (one event), and
  * can show names for the addresses of later connections.
  *
- * The answers have two sources. The datapath writes "copies" of answers into a ring buffer, and the agent passes in its
- * "own": those that its DNS servers send. Both can see the same query: the agent answers in place of Docker's DNS
+ * The answers have two sources. The datapath writes "copies" of answers into a ring buffer, and the resolver logs
+ * those that it sends. Both can see the same query: the resolver answers in place of Docker's DNS
  * server, passes the query on to Docker, and Docker forwards it through the container's interface. The list of recent
  * queries detects that duplicate.
  *
@@ -13,7 +13,8 @@
 import { type api, TCP, UDP } from '../../../base/core/index.ts';
 import type { RingBuffer } from '../../../base/kernel/index.ts';
 import { answerSize, decodeAnswer } from '../../../bpf/index.ts';
-import { isResponse, parseQuestion, QUESTION_END, readAnswer, responseCode } from '../proxy/message.ts';
+import { describeResponse } from '../proxy/describe.ts';
+import { isResponse, parseQuestion } from '../proxy/message.ts';
 import { orIgnore, type QueryEnds } from '../proxy/name-rules.ts';
 
 const NS_PER_MS = 1e6;
@@ -41,14 +42,6 @@ export type ClientOf = (endpointId: number, name: string) => string | undefined;
 
 type Ring = Pick<RingBuffer, 'consume'>;
 
-interface OwnAnswer {
-  time: number;
-  monotonicTime: bigint;
-  response: Buffer;
-  ends: QueryEnds;
-  isOfDocker: boolean;
-}
-
 interface RecentQuery {
   time: number;
   client: string;
@@ -60,8 +53,6 @@ export class SeenQueries {
   readonly #ring: Ring;
   readonly #publish: (query: SeenQuery) => void;
   readonly #clientOf: ClientOf;
-  /** The agent's own answers that are not reported yet. */
-  #waiting: OwnAnswer[] = [];
   /**
    * The latest queries, as a ring. They are copied into reused objects, because the originals would otherwise outlast
    * V8's young generation.
@@ -78,16 +69,8 @@ export class SeenQueries {
     this.#publish = (query) => orIgnore(() => publish(query));
   }
 
-  /** Reports the answers that the datapath has copied, and the agent's own. Returns the number of copies. */
+  /** Reports the answers that the datapath has copied. Returns their number. */
   drain(): number {
-    const count = this.#readCopies();
-    const waiting = this.#waiting;
-    if (waiting.length > 0) this.#waiting = [];
-    for (const answer of waiting) this.#reportOwn(answer);
-    return count;
-  }
-
-  #readCopies(): number {
     let boot: number | undefined;
     return this.#ring.consume((record) => {
       const dns = describeResponse(record.subarray(answerSize));
@@ -122,53 +105,10 @@ export class SeenQueries {
   }
 
   /**
-   * Reports a response that the agent sends to a container: in the next `drain`, at the latest before the agent sleeps.
+   * Reports an answer of the resolver. One in place of Docker's server (`isOfDocker`) is skipped if Docker has forwarded the
+   * query through the container's interface, because the datapath has then reported it. So call `drain` first.
    */
-  report(response: Buffer, ends: QueryEnds): void {
-    this.#defer({
-      time: Date.now(),
-      monotonicTime: process.hrtime.bigint(),
-      response,
-      ends,
-      isOfDocker: false,
-    });
-  }
-
-  /**
-   * Reports an answer that the agent gave in place of Docker's server. It is skipped if Docker has forwarded the query
-   * through the container's interface, because the datapath has then reported it.
-   */
-  reportOfDocker(response: Buffer, ends: QueryEnds): void {
-    this.#defer({
-      time: Date.now(),
-      monotonicTime: process.hrtime.bigint(),
-      response,
-      ends,
-      isOfDocker: true,
-    });
-  }
-
-  /**
-   * Queues an answer for the next `drain`. Node delivers datagrams one by one, but flows are cheaper in batches,
-   * because the names of their peers are looked up once for each batch.
-   */
-  #defer(answer: OwnAnswer): void {
-    if (this.#waiting.push(answer) > 1) return;
-    setImmediate(() => {
-      if (this.#waiting.length > 0) orIgnore(() => this.drain());
-    });
-  }
-
-  #reportOwn({
-    time,
-    monotonicTime,
-    response,
-    ends: { client, server, protocol },
-    isOfDocker,
-  }: OwnAnswer): void {
-    const dns = describeResponse(response);
-    if (dns === undefined) return;
-    const query = { time, monotonicTime, client, server, protocol, dns };
+  report(query: SeenQuery, isOfDocker: boolean): void {
     if (!isOfDocker) return this.#publishAndRemember(query);
     const forwarded = this.#recent.find((other) => isDuplicate(query, other));
     if (forwarded === undefined) this.#publish(query);
@@ -208,34 +148,4 @@ function isDuplicate({ time, client, dns }: SeenQuery, other: RecentQuery): bool
     dns.query === other.name &&
     dns.type === other.type
   );
-}
-
-const TYPES: Partial<Record<number, string>> = {
-  1: 'A',
-  2: 'NS',
-  5: 'CNAME',
-  6: 'SOA',
-  12: 'PTR',
-  15: 'MX',
-  16: 'TXT',
-  28: 'AAAA',
-  33: 'SRV',
-  64: 'SVCB',
-  65: 'HTTPS',
-  255: 'ANY',
-};
-
-/**
- * Describes a DNS query by the response that a container has got. Returns undefined if the message is not a response to
- * one question. Of a truncated message, the complete records count.
- */
-export function describeResponse(response: Buffer): api.FlowDns | undefined {
-  const question = parseQuestion(response);
-  if (question === undefined || !isResponse(response)) return undefined;
-  const type = response.readUInt16BE(question.end - QUESTION_END);
-  const rcode = responseCode(response);
-  const [query, typeName] = [question.name, TYPES[type] ?? String(type)];
-  const answer = rcode === 0 ? readAnswer(response, question) : undefined;
-  if (answer === undefined || answer.ttl === Infinity) return { query, type: typeName, rcode, addresses: [] };
-  return { query, type: typeName, rcode, addresses: answer.addresses, ttl: answer.ttl };
 }

@@ -56,7 +56,7 @@ function host({ labels = {}, rules = '[]', on = ['0.0.0.0', '::'] }: Setup): Mes
       ipcache: { sources: { host: ['192.0.2.1'], floating: [], nodes: [], cluster: [] } },
       overlay: { list: () => new Map() },
       endpoints: { list: () => views },
-      enforcement: { namesOf: none, enforced: () => ({}), compiled, context },
+      enforcement: { named: { namesOf: none }, enforced: () => ({}), compiled, context },
       balancer: { frontends: none, nodePorts: none },
       ports: { frontends: none, list: none },
       object: { maps: { published } },

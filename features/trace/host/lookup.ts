@@ -1,7 +1,7 @@
 /** Finds out whether `weir.egress-deny` keeps the source of a trace from resolving the destination's name. */
 import { FIRST_ENDPOINT_IDENTITY } from '../../../base/identity/index.ts';
 import { endpointViews } from '../../../network/index.ts';
-import { addressDenials, nameDenials } from '../../../policy/index.ts';
+import { findDenial, lookupDenials, SubjectPolicy } from '../../../policy/index.ts';
 import { isNameless } from '../../names/index.ts';
 import type { Step } from '../firewall/steps.ts';
 import type { ParsedTrace, TraceSources } from '../sources.ts';
@@ -19,10 +19,11 @@ export function refusedLookup(sources: TraceSources, request: ParsedTrace): Step
   const subject = { id: FIRST_ENDPOINT_IDENTITY, labels: labelsOfParty(sources, request.source, endpoints) };
   const entryOf = (rule: number): string =>
     `"${compiled.rules[rule - 1]?.rule.denies?.site.text}" of weir.egress-deny`;
-  const whole = nameDenials(compiled, subject, context)(name);
+  const denials = lookupDenials(new SubjectPolicy(compiled, subject, [], context));
+  const whole = findDenial(denials, name, 'name');
   if (whole !== 0)
     return { verdict: 'denied', reason: `${name} does not resolve: it matches ${entryOf(whole)}` };
-  const rule = addressDenials(compiled, subject, context)(name);
+  const rule = findDenial(denials, name, 'address');
   const open = resolved.find(({ address }) => isNameless(sources.datapath, address));
   if (rule === 0 || (open === undefined && request.isLocalName !== true)) return undefined;
   const server = open === undefined ? 'a container' : `its address ${open.address}`;

@@ -19,7 +19,9 @@ const sources = sketchOf<TraceSources>({
   datapath: {
     endpoints: { list: () => [] },
     ports: { list: () => [] },
-    enforcement: { namesOf: (address: string) => (address === '198.51.100.80' ? ['api.example'] : []) },
+    enforcement: {
+      named: { namesOf: (address: string) => (address === '198.51.100.80' ? ['api.example'] : []) },
+    },
     overlay: { list: () => new Map() },
     ipcache: {
       sources: {

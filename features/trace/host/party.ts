@@ -14,19 +14,21 @@ const MAX_ADDRESSES = 50;
 
 /**
  * Returns the labels. Throws UserError ENDPOINT_NOT_FOUND, ENDPOINT_AMBIGUOUS, IDENTITY_NOT_FOUND, BAD_CIDR, or
- * TRACE_INVALID for an address of the cluster that is not in use.
+ * TRACE_INVALID for an address of the cluster that is not in use. An external address has the DNS names that the
+ * containers of `clients` have resolved to it; without clients, those of any container.
  */
 export function labelsOfParty(
   sources: TraceSources,
   { labels = [], endpoint, identity, address }: api.TraceParty,
   endpoints: readonly api.Endpoint[],
+  clients: readonly api.Endpoint[] = [],
 ): string[] {
   if (endpoint !== undefined) return selectIdentity([...endpoints], endpoint).labels;
   if (identity !== undefined) return labelsOfIdentity(sources, identity);
-  if (address !== undefined) return labelsAt(sources, address);
+  if (address !== undefined) return labelsAt(sources, address, clients);
   const [only = '', ...others] = labels;
   return others.length === 0 && only.startsWith(ADDRESS_LABEL)
-    ? labelsAt(sources, only.slice(ADDRESS_LABEL.length))
+    ? labelsAt(sources, only.slice(ADDRESS_LABEL.length), clients)
     : labels;
 }
 
@@ -48,7 +50,7 @@ export function resolvedParties(
   const found = learnedNames.list().filter(({ name }) => `fqdn:${name}` === label.toLowerCase());
   // Rules on names do not apply to addresses of the host or of containers, so these are traced without the name.
   return found.slice(0, MAX_ADDRESSES).map(({ name, address }) => {
-    const isNamed = datapath.enforcement.namesOf(address).length > 0;
+    const isNamed = datapath.enforcement.named.namesOf(address).length > 0;
     const named = { labels: [label, ADDRESS_LABEL + parseCidr(address).text] };
     return { name, address, party: isNamed ? named : { address } };
   });
@@ -124,7 +126,7 @@ function labelsOfIdentity({ labelsOf }: TraceSources, identity: number): string[
  * Returns the labels at an address, which can belong to a container, to the host or to the outside. A prefix is always
  * outside.
  */
-function labelsAt(sources: TraceSources, text: string): string[] {
+function labelsAt(sources: TraceSources, text: string, clients: readonly api.Endpoint[]): string[] {
   const cidr = parseCidr(text);
   const isAddress = cidr.length === (ipFamily(cidr.address) === 4 ? 32 : 128);
   if (!isAddress) return [ADDRESS_LABEL + cidr.text];
@@ -132,8 +134,11 @@ function labelsAt(sources: TraceSources, text: string): string[] {
   if (floating.includes(cidr.address)) return ['reserved:host'];
   if (!host.includes(cidr.address) && nodes.some(({ address }) => address === cidr.address))
     return ['reserved:remote-node', ADDRESS_LABEL + cidr.text];
-  const names = sources.datapath.enforcement.namesOf(cidr.address);
-  if (names.length > 0) return [...names.map((name) => `fqdn:${name}`), ADDRESS_LABEL + cidr.text];
+  const containers = clients.length === 0 ? [undefined] : clients.map(({ containerId }) => containerId);
+  const names = new Set(
+    containers.flatMap((id) => sources.datapath.enforcement.named.namesOf(cidr.address, id)),
+  );
+  if (names.size > 0) return [...Array.from(names, (name) => `fqdn:${name}`), ADDRESS_LABEL + cidr.text];
   const isHost = host.some((address) => address === cidr.address);
   // With the identity 0 ("not known"), `peerAt` finds only a container of this host, by its address.
   const peer = new HostSnapshot(sources).peerAt(cidr.address, isHost ? RESERVED.host : 0);

@@ -15,6 +15,7 @@ const PROTOCOLS = { tcp: TCP, udp: UDP };
 interface LocalAddress {
   peer: Peer;
   endpointId: number;
+  containerId: string;
   containerName: string;
   isBridged: boolean;
 }
@@ -44,9 +45,23 @@ export class HostSnapshot {
     peerOf(RESERVED.host);
     if (datapath.ipcache.sources.nodes.length > 0) peerOf(RESERVED['remote-node']);
     peerOf(RESERVED.world);
-    for (const { identity, ipv4, ipv6, endpointId = 0, containerName, port } of endpoints.list()) {
+    for (const {
+      identity,
+      ipv4,
+      ipv6,
+      endpointId = 0,
+      containerId,
+      containerName,
+      port,
+    } of endpoints.list()) {
       if (identity === 0) continue;
-      const local = { peer: peerOf(identity), endpointId, containerName, isBridged: port !== undefined };
+      const local = {
+        peer: peerOf(identity),
+        endpointId,
+        containerId,
+        containerName,
+        isBridged: port !== undefined,
+      };
       for (const address of [ipv4, ipv6]) if (address !== '') this.#addresses.set(address, local);
       const names = this.#names.get(identity) ?? new Set();
       this.#names.set(identity, containerName === '' ? names : names.add(containerName));
@@ -105,6 +120,11 @@ export class HostSnapshot {
       this.ofMesh.get(identity) ??
       this.peers.find(({ id }) => id === RESERVED.host && id === identity)
     );
+  }
+
+  /** Returns the ID of the container of this host that has an address. */
+  containerAt(address: string): string | undefined {
+    return this.#addresses.get(address)?.containerId;
   }
 
   /** Whether an address is that of a container on one of Docker's bridges. */

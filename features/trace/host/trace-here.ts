@@ -113,7 +113,8 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
   const source = request.isMasqueraded
     ? sourceLabels.filter((label) => label !== 'reserved:remote-node')
     : sourceLabels;
-  const destination = labelsOfParty(sources, request.destination, endpoints);
+  const clients = partyEndpoints(request.source, endpoints);
+  const destination = labelsOfParty(sources, request.destination, endpoints, clients);
   const targets = partyEndpoints(request.destination, endpoints);
   const addresses = targets.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]);
   const destinationNetwork = request.destinationNetwork ?? networkOfParty(request.destination, endpoints);
@@ -145,7 +146,7 @@ function runTrace(sources: TraceSources, request: HostQuery): Trace {
   const isDirectlyReachable = query.isRouted === true || query.isUnprotected === true;
   const edgeQuery = {
     ...request,
-    source: filteredSource(sources, sourceLabels, destination, partyEndpoints(request.source, endpoints)),
+    source: filteredSource(sources, sourceLabels, destination, clients),
     destination,
     addresses,
     isRouted: isDirectlyReachable,

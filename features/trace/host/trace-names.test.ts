@@ -22,19 +22,25 @@ interface Extras {
   /** The destination, instead of the name. */
   to?: api.TraceParty;
   port?: number;
+  /** A container with the labels, as the source. Only web has resolved the name. */
+  from?: string;
 }
 
 function traced(
   allowed: string,
   denied?: string,
-  { request, isBlocked, isHost, audit = false, to, port = 80, rules = '[]' }: Extras = {},
+  { request, isBlocked, isHost, audit = false, to, port = 80, rules = '[]', from }: Extras = {},
 ): api.TraceResult {
   const labels = ['weir:network=app', `container:weir.egress=${allowed}`];
   if (denied !== undefined) labels.push(`weir:egress-deny=${denied}`);
   const declared = new DeclaredRules({ mode: 'on', checksServerNames: true, optionsOf: () => ({}) });
   const compiled = compile([...parsePolicy(rules, 'f'), ...declared.of(labels)]);
+  const view = { key: 'e', identity: 300, network: 'app', ipv4: '10.210.0.9', ipv6: '' };
+  const containers = from === undefined ? [] : [{ ...view, containerId: from, containerName: from }];
   const sources = sketchOf<TraceSources>({
-    labelsOf: (identity) => [identity === 1 ? 'reserved:host' : 'reserved:world'],
+    labelsOf: (identity) =>
+      identity === 300 ? labels : [identity === 1 ? 'reserved:host' : 'reserved:world'],
+    policy: { revision: 1 },
     config: { policyLabels: 'on' },
     learnedNames: { list: () => [{ name: NAME, address: ADDRESS }], refused: none },
     hostFirewall: { policy: { isEnforced: false } },
@@ -46,19 +52,22 @@ function traced(
       audit,
       endpoints: { list: none, hasAddress: () => false },
       enforcement: {
-        namesOf: () => (isHost ? [] : [NAME, 'other.example']),
+        named: {
+          namesOf: (_, container = 'web') => (isHost || container !== 'web' ? [] : [NAME, 'other.example']),
+        },
+        enforced: () => ({}),
         compiled,
         context: { mode: 'default', groupOf: () => 0 },
       },
       balancer: { frontends: none, list: none },
       ports: { list: none, frontends: none },
     },
-    networks: { list: none, bridges: none },
-    endpoints: { list: none },
+    networks: { list: none, bridges: none, isSpanned: () => false },
+    endpoints: { list: () => containers },
     requests: { limits: () => ({ ofFilter: noLimit, ofRequest: noLimit, ofInterception: noLimit }) },
   });
   return traceHere(sources, {
-    source: { labels },
+    source: from === undefined ? { labels } : { endpoint: `container-name:${from}` },
     destination: to ?? { labels: [`fqdn:${NAME}`] },
     dports: [{ port, protocol: 'TCP' }],
     wantsAdvice: true,
@@ -147,4 +156,20 @@ test('the server name is the name of the destination, and the header Host only f
     traced(`${NAME}:443 GET`, undefined, { ...extras, to: { address: ADDRESS } }).reason,
     /the server name third.example is denied/,
   );
+});
+
+test('an address has only the names that the source has resolved, and for labels those of any container', () => {
+  for (const to of [{ address: ADDRESS }, { labels: [`cidr:${ADDRESS}`] }]) {
+    const verdictFrom = (source: Extras) =>
+      traced(`${NAME}:22`, undefined, { ...source, to, port: 22 }).verdict;
+    assert.deepEqual([{ from: 'web' }, { from: 'twin' }, {}].map(verdictFrom), [
+      'allowed',
+      'denied',
+      'allowed',
+    ]);
+  }
+});
+
+test('a name is allowed for a container that has not resolved it yet', () => {
+  assert.equal(traced(`${NAME}:22`, undefined, { from: 'twin', port: 22 }).verdict, 'allowed');
 });

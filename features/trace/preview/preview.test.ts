@@ -168,3 +168,14 @@ test('lists where rules on requests are added, changed or removed, and the conne
   assert.deepEqual(await linesOf(withPath('/a'), WEB_FOR_TWO), ['client+twin 80 removed']);
   assert.deepEqual(await linesOf(withPath('/a'), withPath('/a')), []);
 });
+
+test('a rule with a DNS name keeps only the connections of a container that has resolved the name', async () => {
+  const open = [ADDRESSES.client, ADDRESSES.twin].map((source) =>
+    connection({ source, destination: NAMED, destinationIdentity: 2 }),
+  );
+  const { connections } = await preview(`[${BY_NAME.replace('id: web', 'id: client')}]`, open);
+  assert.deepEqual(
+    connections.map(({ source, after }) => `${source.containerName} ${after}`),
+    ['twin denied'],
+  );
+});

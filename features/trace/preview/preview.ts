@@ -19,7 +19,13 @@ import { HostSnapshot } from '../host/snapshot.ts';
 import type { PreviewSources } from '../sources.ts';
 import { HostComparison } from './host-change.ts';
 import { reportInSteps } from './report.ts';
-import { PolicyComparison, type RequestChange, type VerdictChange, WORLD } from './verdict-change.ts';
+import {
+  PolicyComparison,
+  type RequestChange,
+  type ResolvedAddress,
+  type VerdictChange,
+  WORLD,
+} from './verdict-change.ts';
 
 /** The most items in each list of a preview. A first default-deny rule on a large host changes a million verdicts. */
 const MAX_LISTED = 1000;
@@ -122,15 +128,18 @@ async function compareConnections(
   return { connections, resets };
 }
 
-/** Returns the DNS names of each address that a name can allow. */
-function resolvedNames({ datapath, learnedNames }: PreviewSources): Map<string, string[]> {
-  const resolved = new Map<string, string[]>();
-  for (const { name, address } of learnedNames.list()) {
-    const names = resolved.get(address) ?? [];
-    names.push(name);
-    if (datapath.enforcement.namesOf(address).length > 0) resolved.set(address, names);
+/** Returns the DNS names of each address that a name can allow, for each container that has resolved it. */
+function resolvedNames({ datapath, learnedNames }: PreviewSources): ResolvedAddress[] {
+  const resolved = new Map<string, ResolvedAddress>();
+  for (const { container, name, address } of learnedNames.all()) {
+    const entry = resolved.get(`${container} ${address}`) ?? { container, address, names: [] };
+    entry.names.push(name);
+    resolved.set(`${container} ${address}`, entry);
   }
-  return resolved;
+  const { named } = datapath.enforcement;
+  return [...resolved.values()].filter(
+    ({ container, address }) => named.namesOf(address, container).length > 0,
+  );
 }
 
 /** Keeps the first items and counts the others. */
@@ -205,6 +214,7 @@ function connectionEnds(
   return {
     source: snapshot.peerAt(source, connection.sourceIdentity) ?? source,
     destination: snapshot.peerAt(destination, connection.destinationIdentity) ?? destination,
+    container: snapshot.containerAt(source),
     protocol,
     // ICMP has its type in place of the port. `message` is that type, or 0 for an echo request and for other protocols.
     port: message || (ECHO_REQUEST.get(protocol) ?? destinationPort),

@@ -89,7 +89,7 @@ export class PolicyComparison {
     this.#cidrs = new CidrLookup(cidrs);
     this.#named = new NamedPeers({
       selectors: new NameSelectors([...before.names, ...after.names]),
-      resolved: host.resolved ?? new Map(),
+      resolved: host.resolved ?? [],
       identities,
       rangeOf: (address) => this.#cidrs.longestMatch(address)?.cidr,
       everywhere: cidrs.find(({ cidr }) => cidr === '0.0.0.0/0')?.cidr,
@@ -141,33 +141,41 @@ export class PolicyComparison {
   }
 
   /** Returns how the rules on requests change for a connection that the new policy allows. */
-  requestChangeOf({ source, destination, ...flow }: LiveConnection): RequestDifference | undefined {
-    const [from, to] = [this.#toPeer(source), this.#toPeer(destination)];
+  requestChangeOf({
+    source,
+    destination,
+    container,
+    ...flow
+  }: LiveConnection): RequestDifference | undefined {
+    const [from, to] = [this.#toPeer(source), this.#toPeer(destination, container)];
     return compareRequests(this.#before.sidesOf(from, to), this.#after.sidesOf(from, to), flow);
   }
 
   /** Returns whether each policy allows a connection. */
-  compareConnection({ source, destination, ...flow }: LiveConnection): { before: boolean; after: boolean } {
-    const [from, to] = [this.#toPeer(source), this.#toPeer(destination)];
+  compareConnection({ source, destination, container, ...flow }: LiveConnection): {
+    before: boolean;
+    after: boolean;
+  } {
+    const [from, to] = [this.#toPeer(source), this.#toPeer(destination, container)];
     const isAllowedBy = (index: EntryIndex): boolean => isAllowed(index.sidesOf(from, to), flow);
     return { before: isAllowedBy(this.#before), after: isAllowedBy(this.#after) };
   }
 
   /** Returns the labels of the rules that match a connection, in the old policy and in the new one. */
-  ruleLabelsOf({ source, destination, ...flow }: LiveConnection): string[] {
-    const [from, to] = [this.#toPeer(source), this.#toPeer(destination)];
+  ruleLabelsOf({ source, destination, container, ...flow }: LiveConnection): string[] {
+    const [from, to] = [this.#toPeer(source), this.#toPeer(destination, container)];
     return decidingLabels([...this.#before.sidesOf(from, to), ...this.#after.sidesOf(from, to)], flow);
   }
 
   /**
-   * Returns the peer for an end of a connection. An external address becomes the peer of its DNS names, else that of the
-   * longest CIDR around it, else the world. Another host of the cluster keeps its identity. If a CIDR of the rules
+   * Returns the peer for an end of a connection. An external address becomes the peer of the DNS names that
+   * `container` has resolved to it, else that of the longest CIDR around it, else the world. Another host of the cluster keeps its identity. If a CIDR of the rules
    * contains its address, the result also has the longest such CIDR in `cidr`, and that CIDR's identity in `range`.
    * So the rules for that CIDR apply to the host too.
    */
-  #toPeer(end: Peer | string): Peer {
+  #toPeer(end: Peer | string, container?: string): Peer {
     if (typeof end === 'string')
-      return this.#named.byAddress.get(end) ?? this.#cidrs.longestMatch(end) ?? WORLD;
+      return this.#named.at(end, container) ?? this.#cidrs.longestMatch(end) ?? WORLD;
     const range = end.cidr === undefined ? undefined : this.#cidrs.longestMatch(end.cidr);
     return range === undefined ? end : { ...end, cidr: range.cidr, range: range.id };
   }
@@ -215,8 +223,14 @@ export interface ComparedHost {
   context: PolicyContext;
   /** Published container ports by identity. */
   published?: ReadonlyMap<number, readonly Port[]>;
-  /** The DNS names that have resolved to each external address. */
-  resolved?: ReadonlyMap<string, readonly string[]>;
+  resolved?: readonly ResolvedAddress[];
+}
+
+/** An external address, and the DNS names that one container has resolved to it. */
+export interface ResolvedAddress {
+  container: string;
+  address: string;
+  names: string[];
 }
 
 /**
@@ -226,6 +240,8 @@ export interface ComparedHost {
 export interface LiveConnection {
   source: Peer | string;
   destination: Peer | string;
+  /** The ID of the source's container. Only its DNS answers give the destination a name. */
+  container?: string | undefined;
   /** IANA number. */
   protocol: number;
   /** Destination port, or ICMP type. */
@@ -304,8 +320,7 @@ function comparePorts(before: SideEntries[], after: SideEntries[], published: re
 export interface NamedPeersOptions {
   /** The selectors of DNS names in the rules. */
   selectors: NameSelectors;
-  /** The names that have resolved to each address. */
-  resolved: ReadonlyMap<string, readonly string[]>;
+  resolved: readonly ResolvedAddress[];
   identities: CidrIdentities;
   /** Returns the closest CIDR of the rules around an address. */
   rangeOf: (address: string) => string | undefined;
@@ -321,7 +336,8 @@ export interface NamedPeersOptions {
  * further ones if they match another combination of selectors and CIDR.
  */
 export class NamedPeers {
-  readonly byAddress = new Map<string, Peer>();
+  /** The peers of resolved addresses, by container and address. */
+  readonly #resolved = new Map<string, Peer>();
   readonly #byId = new Map<number, Peer>();
   readonly #identities: CidrIdentities;
 
@@ -329,7 +345,7 @@ export class NamedPeers {
     this.#identities = identities;
     for (const selector of selectors)
       this.#add(selectors.selecting(exampleName(selector)), everywhere, [`fqdn:${selector}`]);
-    for (const [address, names] of resolved) {
+    for (const { container, address, names } of resolved) {
       const selecting = selectorsAt(address, [
         ...new Set(names.flatMap((name) => selectors.selecting(name))),
       ]);
@@ -339,8 +355,13 @@ export class NamedPeers {
         ...selecting.map((each) => `fqdn:${each}`),
         ...(within === undefined ? [] : [`cidr:${within}`]),
       ];
-      this.byAddress.set(address, this.#add(selecting, within, labels));
+      this.#resolved.set(`${container} ${address}`, this.#add(selecting, within, labels));
     }
+  }
+
+  /** Returns the peer of an address for a container; undefined if it has resolved no name of the rules to it. */
+  at(address: string, container = ''): Peer | undefined {
+    return this.#resolved.get(`${container} ${address}`);
   }
 
   list(): Peer[] {

@@ -67,6 +67,11 @@ export class EndpointEntries {
     else this.write(endpoint);
   }
 
+  /** Returns the number that the container of an endpoint has in the maps. */
+  containerNumber(key: string, containerId: string): number {
+    return this.#containers.assign(key, containerId);
+  }
+
   /** Writes an endpoint's entries. Those by address exist only once it has an owner. */
   write(endpoint: Endpoint): void {
     const { addresses, owner, mac, ifindex } = endpoint;
@@ -129,7 +134,7 @@ export class EndpointEntries {
   #value(endpoint: Endpoint): MapEndpoint {
     const { key, ifindex, endpointId: id, mac, gatewayMac, owner = NO_OWNER } = endpoint;
     const { identity, network, groups } = owner;
-    const container = owner === NO_OWNER ? 0 : this.#containers.assign(key, owner.containerId);
+    const container = owner === NO_OWNER ? 0 : this.containerNumber(key, owner.containerId);
     return {
       ifindex,
       identity,

@@ -168,6 +168,11 @@ export class EndpointTable {
     return known;
   }
 
+  /** Returns the number that the container of an endpoint has in the maps, or gets there with `activate`. */
+  containerNumber(key: string, containerId: string): number {
+    return this.#entries.containerNumber(key, containerId);
+  }
+
   /** Writes the owner to the maps, then sets the device up. Call it again when the owner changes. */
   activate(key: string, owner: Owner): void {
     const endpoint = this.#byKey.get(key);

@@ -6,7 +6,7 @@
  * may not be those of the last rules, because a change has failed or a network has changed (network-facts.ts).
  */
 import { isEndpointIdentity, isMeshIdentity } from '../../../base/identity/index.ts';
-import { differsBetween, EndpointIndex, rulesNaming, rulesNamingAnswers } from '../../../policy/index.ts';
+import { differsBetween, EndpointIndex, rulesNaming } from '../../../policy/index.ts';
 import type { CompiledPolicy, Peer, PeerIndex } from '../../../policy/index.ts';
 import type { NetworkFacts } from './network-facts.ts';
 
@@ -57,7 +57,7 @@ export class AffectedSubjects {
     return new Set(unchanged.map(({ id }) => id));
   }
 
-  /** Returns the subjects that may need entries for new peers. For one identity or a DNS answer, these are usually few. */
+  /** Returns the subjects that may need entries for new peers. For one identity, these are usually few. */
   byNewPeers(policy: CompiledPolicy, peers: readonly Peer[] | PeerIndex): Peer[] {
     const areEntriesCurrent = this.#replacedWith !== undefined && this.#facts.areCurrent();
     const isFilteringFaster =
@@ -71,7 +71,6 @@ export class AffectedSubjects {
 
 /** Returns the rules that can give their subjects entries for these peers; undefined if any subject may get some. */
 function rulesFor(policy: CompiledPolicy, peers: readonly Peer[]): CompiledPolicy['rules'] | undefined {
-  if (peers.every(({ named }) => named !== undefined)) return rulesNamingAnswers(policy, peers);
   const [peer] = peers.length === 1 ? peers : [];
   const isOfCluster = peer !== undefined && isEndpointIdentity(peer.id) && !isMeshIdentity(peer.id);
   return isOfCluster ? rulesNaming(policy.rules, peer) : undefined;

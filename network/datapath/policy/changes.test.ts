@@ -29,17 +29,20 @@ function watch(enforcement: Enforcement): (change: () => void) => string {
 }
 
 test('no change writes to the maps while the agent restores its state', (t) => {
-  const { enforcement, fake, hasPeer } = restoring(t);
+  const { enforcement, fake, hasPeer, answer } = restoring(t);
   const eventsOf = watch(enforcement);
   enforcement.addIdentity(300, withEgress('a.test'));
   enforcement.addPeer(700, DB);
   enforcement.apply(parsed(FROM_DB));
-  enforcement.addNames('a.test', ['198.51.100.1']);
+  answer(300, 'a.test', ['198.51.100.1']);
   assert.equal(
     eventsOf(() => (enforcement.setKubernetes([ofKubernetes('192.0.2.0/24')]), enforcement.refresh())),
     'identity identity applied',
   );
-  assert.deepEqual([fake.raw('weir_policy').size, fake.raw('weir_ipcache').size], [0, 0]);
+  assert.deepEqual(
+    ['policy', 'ipcache', 'named'].map((name) => fake.raw(`weir_${name}`).size),
+    [0, 0, 0],
+  );
   enforcement.commit();
   assert.deepEqual([hasPeer(300, 700), enforcement.rules.length, enforcement.ranges.length], [true, 3, 1]);
 });
@@ -228,30 +231,32 @@ test('a check refuses rules that fit into neither map, and changes nothing', (t)
   assert.deepEqual([policyMap.generation, enforcement.ranges], [1, []]);
 });
 
-test('the entries of a range and of a name are deleted when no rule and no address needs them', (t) => {
-  const { enforcement, ipcache, hasPeer } = committed(t);
+test('the entries of a range and of a name are deleted when no rule needs them', (t) => {
+  const { enforcement, ipcache, hasPeer, answer, namedAt } = committed(t);
   enforcement.addIdentity(300, WEB);
-  const egress = [
-    { toFQDNs: [{ matchName: 'a.test' }, { matchName: 'b.test' }] },
-    { toCIDR: ['192.0.2.0/24'] },
-  ];
+  const egress = [{ toFQDNs: [{ matchName: 'a.test' }] }, { toCIDR: ['192.0.2.0/24'] }];
   enforcement.apply(parsed({ endpointSelector: {}, egress }));
-  enforcement.addNames('a.test', ['198.51.100.1']);
-  enforcement.addNames('b.test', ['198.51.100.2']);
-  const [a = 0, b = 0] = ipcache.namedIdentities;
-  assert.deepEqual(enforcement.labelsOfNamed(a), ['fqdn:a.test']);
-  enforcement.removeNames([{ name: 'a.test', address: '198.51.100.1' }]);
-  assert.deepEqual(
-    [hasPeer(300, a), hasPeer(300, b), enforcement.labelsOfNamed(a)],
-    [false, true, undefined],
-  );
-  const { id } = enforcement.ranges[0]!;
+  answer(300, 'a.test', ['198.51.100.1']);
+  const [named, { id }] = [namedAt(300, '198.51.100.1'), enforcement.ranges[0]!];
+  assert.deepEqual([hasPeer(300, id), hasPeer(300, named)], [true, true]);
   enforcement.apply(parsed({ endpointSelector: {}, egress: [{ toCIDR: ['192.0.0.0/16'] }] }));
-  assert.deepEqual([hasPeer(300, id), hasPeer(300, b), ipcache.rangeOf(id)], [false, false, undefined]);
+  assert.deepEqual([hasPeer(300, id), hasPeer(300, named), ipcache.rangeOf(id)], [false, false, undefined]);
+  assert.deepEqual(enforcement.labelsOfNamed(named), []);
+});
+
+test('the labels of a named peer are the selectors of the names at an address', (t) => {
+  const { enforcement, answer, namedAt } = committed(t);
+  enforcement.addIdentity(300, withEgress('a.test, *.b.test'));
+  answer(300, 'a.test', ['198.51.100.1']);
+  answer(300, 'www.b.test', ['198.51.100.2']);
+  assert.deepEqual(
+    ['198.51.100.1', '198.51.100.2'].map((at) => enforcement.labelsOfNamed(namedAt(300, at), at)),
+    [['fqdn:a.test'], ['fqdn:*.b.test']],
+  );
 });
 
 test('an address of a name keeps the rules of the smallest range around it', (t) => {
-  const { enforcement, ipcache, entriesOf } = committed(t);
+  const { enforcement, entriesOf, answer, namedAt } = committed(t);
   enforcement.addIdentity(300, WEB);
   const toPorts = (port: string): object[] => [{ ports: [{ port, protocol: 'TCP' }] }];
   const egress = [
@@ -259,32 +264,36 @@ test('an address of a name keeps the rules of the smallest range around it', (t)
     { toCIDR: ['198.51.100.0/25'], toPorts: toPorts('22') },
   ];
   enforcement.apply(parsed({ endpointSelector: {}, egress }));
-  enforcement.addNames('a.test', ['198.51.100.1', '198.51.100.200']);
+  const addresses = ['198.51.100.1', '198.51.100.200'];
+  answer(300, 'a.test', addresses);
   const portsOf = (id: number): number[] =>
     entriesOf(300).flatMap(({ peer, port }) => (peer === id ? port : []));
   assert.deepEqual(
-    ipcache.namedIdentities.map((id) => portsOf(id).toSorted((a, b) => a - b)),
+    addresses.map((address) => portsOf(namedAt(300, address)).toSorted((a, b) => a - b)),
     [[22, 443], [443]],
   );
 });
 
 test('the rule for all public names opens no private address, and a rule with the name does', (t) => {
-  const { enforcement, ipcache } = committed(t);
+  const { enforcement, fake, answer } = committed(t);
   enforcement.addIdentity(300, withEgress('*:443, db.test:5432'));
-  enforcement.addNames('a.test', ['93.184.216.34', '192.168.1.1']);
-  enforcement.addNames('db.test', ['192.168.1.2']);
-  assert.deepEqual([...ipcache.named], ['93.184.216.34', '192.168.1.2']);
+  answer(300, 'a.test', ['93.184.216.34', '192.168.1.1']);
+  answer(300, 'db.test', ['192.168.1.2']);
+  assert.deepEqual(
+    Array.from(fake.maps.named.entries(), ([{ address }]) => address),
+    ['93.184.216.34', '192.168.1.2'],
+  );
 });
 
 test('a name that is exempt from inspection has only its public addresses under the rule for all public names', (t) => {
   for (const list of ['*:443', '*', '*:5432', '*:443, other.test:443']) {
-    const { enforcement, ipcache, hasPeer } = committed(t);
+    const { enforcement, hasPeer, answer, namedAt } = committed(t);
     const labels = [...withEgress(list), 'weir:inspect=all except a.test'];
     enforcement.addIdentity(300, labels);
     enforcement.addIdentity(301, [...withEgress('a.test:443'), 'weir:inspect=all except a.test']);
-    enforcement.addNames('a.test', ['93.184.216.34', '192.168.1.1']);
+    for (const subject of [300, 301]) answer(subject, 'a.test', ['93.184.216.34', '192.168.1.1']);
     const reaches = (subject: number, address: string): boolean =>
-      hasPeer(subject, ipcache.identityOf(address));
+      namedAt(subject, address) !== 0 && hasPeer(subject, namedAt(subject, address));
     assert.deepEqual(
       [reaches(300, '93.184.216.34'), reaches(300, '192.168.1.1'), reaches(301, '192.168.1.1')],
       [true, false, true],
@@ -294,39 +303,28 @@ test('a name that is exempt from inspection has only its public addresses under 
 });
 
 test('an address gets the entries of its remaining name, which no address has had alone', (t) => {
-  const { enforcement, ipcache, hasPeer } = committed(t);
-  enforcement.addIdentity(300, withEgress('a.test, b.test'));
-  for (const name of ['a.test', 'b.test']) enforcement.addNames(name, ['198.51.100.1']);
-  enforcement.removeNames([{ name: 'a.test', address: '198.51.100.1' }]);
-  assert.equal(hasPeer(300, ipcache.identityOf('198.51.100.1')), true);
-});
-
-test('an answer that has no space leaves the names that its addresses already had', (t) => {
-  const { enforcement, fake } = committed(t);
-  enforcement.addIdentity(300, withEgress('a.test'));
-  enforcement.addNames('a.test', ['198.51.100.1']);
-  fake.raw('weir_ipcache').maxEntries = 1;
-  assert.throws(() => enforcement.addNames('a.test', ['198.51.100.1', '198.51.100.2']), {
-    name: 'MapFullError',
-  });
+  const { enforcement, entriesOf, answer, forget, namedAt } = committed(t);
+  enforcement.addIdentity(300, withEgress('a.test:22/tcp, b.test:25/tcp'));
+  for (const name of ['a.test', 'b.test']) answer(300, name, ['198.51.100.1']);
+  forget(300, 'a.test', '198.51.100.1');
+  const id = namedAt(300, '198.51.100.1');
   assert.deepEqual(
-    [enforcement.namesOf('198.51.100.1'), enforcement.namesOf('198.51.100.2')],
-    [['a.test'], []],
+    entriesOf(300).flatMap(({ peer, port }) => (peer === id ? port : [])),
+    [25],
   );
 });
 
-test('after a restart, no address keeps an identity that it has shared with one that the rules now treat differently', (t) => {
+test('an answer that has no space leaves the names that its addresses already had', (t) => {
+  const { enforcement, fake, answer } = committed(t);
   const addresses = ['198.51.100.1', '198.51.100.2'];
-  const start = (names: string[], fake?: Parameters<typeof restoring>[2]) => {
-    const rig = restoring(t, {}, fake);
-    rig.enforcement.addIdentity(300, withEgress('a.test, b.test'));
-    for (const [at, name] of names.entries()) rig.enforcement.addNames(name, [addresses[at]!]);
-    rig.enforcement.commit();
-    return rig;
-  };
-  const first = start(['a.test', 'a.test']);
-  const { ipcache } = start(['a.test', 'b.test'], first.fake);
-  assert.equal(new Set([...first.ipcache.namedIdentities, ...ipcache.namedIdentities]).size, 3);
+  enforcement.addIdentity(300, withEgress('a.test'));
+  answer(300, 'a.test', ['198.51.100.1']);
+  fake.raw('weir_named').maxEntries = 1;
+  assert.throws(() => answer(300, 'a.test', addresses), /map is full/);
+  assert.deepEqual(
+    addresses.map((address) => enforcement.named.namesOf(address)),
+    [['a.test'], []],
+  );
 });
 
 test('the peers of this cluster may use more than half of the policy map', (t) => {
@@ -358,11 +356,12 @@ test("a range that a new container declares gets the entries of another containe
 });
 
 test('the entries of a name are deleted with the rule that has it', (t) => {
-  const { enforcement, ipcache, hasPeer } = committed(t);
+  const { enforcement, fake, hasPeer, answer, namedAt } = committed(t);
   enforcement.addIdentity(300, WEB);
   enforcement.apply(parsed({ endpointSelector: {}, egress: [{ toFQDNs: [{ matchName: 'a.test' }] }] }));
-  enforcement.addNames('a.test', ['198.51.100.1']);
-  const id = ipcache.identityOf('198.51.100.1');
+  answer(300, 'a.test', ['198.51.100.1']);
+  const id = namedAt(300, '198.51.100.1');
+  assert.equal(hasPeer(300, id), true);
   enforcement.apply(parsed(FROM_DB));
-  assert.deepEqual([hasPeer(300, id), ipcache.identityOf('198.51.100.1') === id], [false, false]);
+  assert.deepEqual([hasPeer(300, id), fake.raw('weir_named').size], [false, 0]);
 });

@@ -37,7 +37,14 @@ function rig(
   const ipcache = new Ipcache(fake.maps.ipcache);
   ipcache.update({});
   const cidrs = new CidrIdentities(ipcache.sources.policy);
-  const enforcement = new Enforcement({ policyMap, ipcache, cidrs, context, declaredRules });
+  const enforcement = new Enforcement({
+    policyMap,
+    ipcache,
+    namedMap: fake.maps.named,
+    cidrs,
+    context,
+    declaredRules,
+  });
   return { fake, enforcement, policyMap, close: () => policyMap.close() };
 }
 

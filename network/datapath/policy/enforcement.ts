@@ -9,8 +9,8 @@
  * old nor the new policy gives them.
  *
  * So an identity is written to the policy map before the ipcache, and removed in the opposite order. A change of rules
- * writes a new generation of the policy map's entries (map.ts). A new container or DNS answer usually only adds entries
- * to the current one. After a restart of weir ("restoring"), changes are collected in memory, and the previous
+ * writes a new generation of the policy map's entries (map.ts). A new container usually only adds entries
+ * to the current one, and a DNS answer none (named-addresses.ts). After a restart of weir ("restoring"), changes are collected in memory, and the previous
  * process's policy stays in force until `commit`.
  *
  * For example, an import replaces a rule that allows 192.0.2.0/24 by one that allows 198.51.100.0/24:
@@ -23,11 +23,13 @@
  * with a label such as `weir.egress`, or through its network.
  */
 import { Listeners } from '../../../base/core/index.ts';
+import type { Maps } from '../../../bpf/index.ts';
 import { type CidrIdentities, type CidrIdentity, isMeshIdentity } from '../../../base/identity/index.ts';
 import {
   allowsDns,
   compacted,
   compile,
+  EndpointIndex,
   isDeclared,
   PEER_DNS,
   PeerIndex,
@@ -36,11 +38,12 @@ import {
   withoutRules,
   withRules,
 } from '../../../policy/index.ts';
-import type { CompiledPolicy, EndpointIndex, Peer, PolicyContext, Rule } from '../../../policy/index.ts';
+import type { CompiledPolicy, Peer, PolicyContext, Rule } from '../../../policy/index.ts';
 import type { HostSubject } from './host-subject.ts';
 import type { Ipcache } from './ipcache.ts';
-import { NamedAddresses, type NamedPeers } from './named-addresses.ts';
+import { NamedAddresses, type PeersBySubject } from './named-addresses.ts';
 import { type PolicyMap, PolicyTooLargeError } from './map.ts';
+import { PreparedPeers } from './prepared-peers.ts';
 import type { RequestSets } from './request-map.ts';
 import { type Enforced, Subjects } from './subjects.ts';
 
@@ -53,6 +56,7 @@ const MAX_RETIRED = 100;
 export interface EnforcementOptions {
   policyMap: PolicyMap;
   ipcache: Ipcache;
+  namedMap: Maps['named'];
   cidrs: CidrIdentities;
   context: PolicyContext;
   /** Returns the rules that containers with these labels, and their networks, declare. Default: none. */
@@ -62,6 +66,10 @@ export interface EnforcementOptions {
 export class Enforcement {
   /** Called when rules that a container declares were added to `rules`. */
   readonly onDeclared = new Listeners();
+  /** Called before other rules take effect. A listener can still add the names that containers have resolved so far. */
+  readonly onChanging = new Listeners<[next: CompiledPolicy]>();
+  /** Called when a subject has got a named peer that was not prepared. */
+  readonly onNamedPeer = new Listeners<[subject: number]>();
   /** Called after `apply`. */
   readonly onApplied = new Listeners();
   /** Called with the labels of a new identity of this cluster, before it is added. A listener may change the rules. */
@@ -76,11 +84,13 @@ export class Enforcement {
    * space.
    */
   readonly onMeshDisplaced = new Listeners<[identity: number]>();
+  /** The addresses to which containers have resolved DNS names. */
+  readonly named: NamedAddresses;
   readonly #options: EnforcementOptions;
   readonly #subjects: Subjects;
   /** For each identity of other hosts, the `onDisplaced` callback that was passed to `addPeer`. */
   readonly #onDisplaced = new Map<number, () => void>();
-  readonly #named: NamedAddresses;
+  readonly #prepared: PreparedPeers;
   /** The imported rules, followed by those of Kubernetes and those that the identities on this host declare. */
   #compiled: CompiledPolicy;
   #ofKubernetes: readonly Rule[] = [];
@@ -97,7 +107,16 @@ export class Enforcement {
     });
     this.#compiled = compile([], options.context.cluster?.());
     this.#ranges = options.cidrs.list();
-    this.#named = new NamedAddresses(options.ipcache, options.cidrs);
+    this.#prepared = new PreparedPeers(options.context);
+    this.named = new NamedAddresses(options.namedMap, options.ipcache, (id, peer, former = peer.id) => {
+      const subjects = this.#subjects.list().filter((subject) => subject.id === id);
+      const formerPeers = new Map([[id, new Map([[peer.id, new Set([former])]])]]);
+      const peers = new PeerIndex(new EndpointIndex(), new Map(), (_, direction) =>
+        direction === 'egress' ? [peer] : [],
+      );
+      this.#subjects.change(() => this.#subjects.addPeers(this.#compiled, peers, { subjects, formerPeers }));
+      this.onNamedPeer.emit(id);
+    });
   }
 
   get compiled(): CompiledPolicy {
@@ -164,6 +183,7 @@ export class Enforcement {
    */
   apply(rules: readonly Rule[]): void {
     const compiled = this.#compile(rules);
+    if (!this.#isRestoring) this.onChanging.emit(compiled);
     if (this.#isRestoring) this.#compiled = compiled;
     else this.#subjects.change(() => this.#enforce(compiled));
     this.onApplied.emit();
@@ -187,6 +207,7 @@ export class Enforcement {
     const used = new Set(rules);
     const kept = withoutRules(this.#compiled, (rule) => !rule.isOfKubernetes || used.has(rule));
     const compiled = compacted(withRules(kept, this.#notInForce(rules)), this.#isRestoring ? 0 : MAX_RETIRED);
+    if (!this.#isRestoring) this.onChanging.emit(compiled);
     if (this.#isRestoring) this.#compiled = compiled;
     else this.#subjects.change(() => this.#enforce(compiled, { isPartial: true }));
     this.#ofKubernetes = rules;
@@ -199,12 +220,13 @@ export class Enforcement {
   check(rules: readonly Rule[]): void {
     const compiled = this.#compile(rules);
     // Only the number of entries matters, so the address ranges get negative placeholders instead of identities.
-    const peers = this.#peers(compiled.cidrs.map((cidr, index) => ({ id: -1 - index, cidr })));
-    this.#subjects.check(compiled, peers);
+    const ranges = compiled.cidrs.map((cidr, index) => ({ id: -1 - index, cidr }));
+    this.#subjects.check(compiled, this.#peers(ranges, this.#namedUnder(compiled)));
   }
 
   /** Ends restoring: puts the applied policy and all added identities into force at once. */
   commit(): void {
+    this.onChanging.emit(this.#compiled);
     this.#changeWithSpace(undefined, () => {
       this.#enforce(withRules(this.#compiled, this.#notInForce(this.declared)));
       this.#isRestoring = false;
@@ -226,6 +248,7 @@ export class Enforcement {
         this.#declare(this.#notInForce(this.#declaredBy(labels)));
         this.#subjects.addPeers(this.#compiled, [added]);
         this.#subjects.add(added);
+        this.named.setSubject(identity, this.#prepared.of(this.#compiled, [added]).get(identity));
         this.#subjects.addPeers(this.#compiled, this.#peers(), { subjects: [added] });
       } catch (error) {
         this.#remove(identity);
@@ -277,46 +300,14 @@ export class Enforcement {
     if (this.#subjects.has(identity)) this.#subjects.change(() => this.#remove(identity));
   }
 
-  /**
-   * Records that a DNS name has resolved to these addresses, so that the rules with this name apply to them. In force
-   * when this returns. Throws UserError POLICY_TOO_LARGE or MapFullError.
-   */
-  addNames(name: string, addresses: readonly string[]): void {
-    const added = this.#named.add(name, addresses);
-    if (this.#isRestoring) return;
-    try {
-      const planned = this.#named.planName(this.#compiled, name, added);
-      this.#options.ipcache.requireSpaceForNamed(planned.keys());
-      this.#subjects.change(() => this.#addNamed(planned));
-      this.#named.extend(planned);
-    } catch (error) {
-      // The name is forgotten, so that the next DNS answer tries these addresses again.
-      for (const address of added) this.#named.remove(name, address);
-      throw error;
-    }
-  }
-
-  /** Removes addresses of DNS names. An address that has other names stays allowed without a gap. Idempotent. */
-  removeNames(removed: readonly { name: string; address: string }[]): void {
-    for (const { name, address } of removed) this.#named.remove(name, address);
-    this.#subjects.change(() => this.#assignNames());
-  }
-
-  /** Call it when the host's addresses have changed, because `*` excludes the IPv6 ranges around them. Throws as `addNames`. */
-  updateSite(): void {
-    this.#named.updateSite(() => {
-      if (!this.#isRestoring) this.#subjects.change(() => this.#assignNames());
-    });
-  }
-
-  /** Returns the labels of an identity that stands for addresses of DNS names. */
-  labelsOfNamed(identity: number): readonly string[] | undefined {
-    return this.#named.peers.get(identity)?.labels;
-  }
-
-  /** Returns the first DNS names that have resolved to an address, ten at most. */
-  namesOf(address: string): readonly string[] {
-    return this.#named.namesOf(address);
+  /** Returns the labels of a named peer: the selectors of the names at `address`, or else examples of its selectors. */
+  labelsOfNamed(identity: number, address?: string): readonly string[] {
+    const names = address === undefined ? [] : this.named.namesOf(address);
+    const selectors = new Set(names.flatMap((name) => this.#compiled.names.selecting(name)));
+    if (selectors.size > 0) return Array.from(selectors, (selector) => `fqdn:${selector}`).toSorted();
+    return (
+      [...this.named.subjects.values()].flatMap((peers) => peers.withId(identity) ?? [])[0]?.labels ?? []
+    );
   }
 
   /** Computes all entries again, for example after a change of network groups or of the cluster's name. */
@@ -364,6 +355,7 @@ export class Enforcement {
 
   #remove(identity: number): void {
     this.#subjects.delete(identity);
+    this.named.setSubject(identity, undefined);
     this.#retireUnusedRules();
   }
 
@@ -383,28 +375,7 @@ export class Enforcement {
     if (rules.length === 0) return;
     this.#compiled = withRules(this.#compiled, rules);
     this.#addRanges(this.#compiled.cidrs);
-    this.#assignNames();
     this.onDeclared.emit();
-  }
-
-  /** Gives the addresses of DNS names their new identities after rules or names have changed. */
-  #assignNames(): void {
-    const planned = this.#named.plan(this.#compiled);
-    this.#addNamed(planned);
-    this.#options.policyMap.remove(this.#named.apply(planned));
-  }
-
-  /**
-   * Writes the policy entries for the planned identities of DNS addresses. Call it before the ipcache has these
-   * identities.
-   */
-  #addNamed(planned: NamedPeers): void {
-    const added = new Map([...planned.values()].map((peer) => [peer.id, peer]));
-    for (const id of this.#named.peers.keys()) added.delete(id);
-    if (added.size === 0) return;
-    this.#subjects.addPeers(this.#compiled, [...added.values()], {
-      formerPeers: this.#named.formerPeers(planned),
-    });
   }
 
   /**
@@ -437,16 +408,14 @@ export class Enforcement {
    */
   #enforce(compiled: CompiledPolicy, { isPartial = false } = {}): void {
     const before = this.#ranges.map(({ cidr }) => cidr);
-    const named = this.#named.plan(compiled);
     try {
       this.#addRanges(compiled.cidrs);
-      this.#replace(compiled, named, isPartial);
+      this.#replace(compiled, isPartial);
     } catch (error) {
       this.#removeOtherRanges(before);
       throw error;
     }
     this.#compiled = compiled;
-    this.#options.policyMap.remove(this.#named.apply(named));
     this.#removeOtherRanges(compiled.cidrs);
   }
 
@@ -472,12 +441,18 @@ export class Enforcement {
     policyMap.remove(gone.map(({ id }) => id));
   }
 
-  /**
-   * Writes a new generation of the policy map. `planned` has the identities that addresses of DNS names get afterwards.
-   */
-  #replace(policy: CompiledPolicy, planned: NamedPeers = new Map(), isPartial = false): void {
-    const peers = this.#peers(this.#ranges, [...planned.values()]);
-    this.#subjects.replace(this.#withCidrs(policy), peers, this.#named.formerPeers(planned), isPartial);
+  /** Writes a new generation of the policy map, with which the addresses of DNS names get their new identities. */
+  #replace(policy: CompiledPolicy, isPartial = false): void {
+    const plan = this.named.plan(this.#namedUnder(policy), this.#options.policyMap.generation + 1);
+    const peers = this.#peers(this.#ranges, plan.subjects);
+    this.named.apply(plan, () =>
+      this.#subjects.replace(this.#withCidrs(policy), peers, plan.formerPeers, isPartial),
+    );
+  }
+
+  /** Returns the named peers of all subjects under a policy that may not be in force yet. */
+  #namedUnder(policy: CompiledPolicy): PeersBySubject {
+    return this.#prepared.of(policy, this.#subjects.list(), this.named.subjects);
   }
 
   #withCidrs(policy: CompiledPolicy): CompiledPolicy {
@@ -487,16 +462,14 @@ export class Enforcement {
     );
   }
 
-  /**
-   * Returns all peers: containers, address ranges and addresses of DNS names, including those that are only `planned`
-   * so far.
-   */
+  /** Returns all peers: containers, address ranges and addresses of DNS names. */
   #peers(
     ranges: readonly Pick<CidrIdentity, 'cidr' | 'id'>[] = this.#ranges,
-    planned: readonly Peer[] = [],
+    named: PeersBySubject = this.named.subjects,
   ): PeerIndex {
-    const named = new Map([...this.#named.peers.values(), ...planned].map((peer) => [peer.id, peer]));
     const cidrIds = new Map(ranges.map(({ cidr, id }) => [cidr, id]));
-    return new PeerIndex(this.#subjects.endpoints, cidrIds, [...named.values()]);
+    return new PeerIndex(this.#subjects.endpoints, cidrIds, (subject, direction) =>
+      direction === 'egress' ? (named.get(subject)?.all ?? []) : [],
+    );
   }
 }

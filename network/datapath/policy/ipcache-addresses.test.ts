@@ -4,9 +4,10 @@ import { test } from 'node:test';
 import { RESERVED } from '../../../base/identity/index.ts';
 import { type IpcacheEntry, IpcacheFlag } from '../../../bpf/index.ts';
 import { fakeMaps } from '../fake-maps.test-support.ts';
+import { writeFormerName } from './enforcement.test-support.ts';
 import { Ipcache, ipcacheKeyText, type RemoteContainer } from './ipcache.ts';
 
-const { IPCACHE_SERVICE: SERVICE, IPCACHE_UNROUTABLE: UNROUTABLE, IPCACHE_NAMED: NAMED } = IpcacheFlag;
+const { IPCACHE_SERVICE: SERVICE, IPCACHE_UNROUTABLE: UNROUTABLE } = IpcacheFlag;
 const RANGE = 0x100_0001;
 const REMOTE: RemoteContainer = { identity: 700, announced: 0, host: '192.0.2.2', network: 2, groups: [2] };
 
@@ -15,7 +16,7 @@ function setUp() {
   const at = (prefix: string): IpcacheEntry | undefined =>
     [...fake.maps.ipcache.entries()].find(([key]) => ipcacheKeyText(key) === prefix)?.[1];
   const restart = (): Ipcache => new Ipcache(fake.maps.ipcache);
-  return { ipcache: restart(), at, restart, map: fake.raw('weir_ipcache') };
+  return { ipcache: restart(), at, restart, maps: fake.maps, map: fake.raw('weir_ipcache') };
 }
 
 test('the address of a service is in the map until it is removed, and refuses other ports if it is set to', () => {
@@ -78,7 +79,7 @@ test("a removed address that a host has becomes that host's again", () => {
 });
 
 test('the next process finds each kind of address, and only real ranges as those of the policy', () => {
-  const { ipcache, restart, at } = setUp();
+  const { ipcache, restart, at, maps } = setUp();
   const policy = [{ cidr: '172.16.0.0/12', id: RANGE }];
   ipcache.update({
     policy,
@@ -89,7 +90,7 @@ test('the next process finds each kind of address, and only real ranges as those
   ipcache.update({ cluster: ['172.16.3.0/24'] });
   ipcache.addService('10.210.0.254');
   ipcache.addRemote('10.210.1.2', REMOTE);
-  ipcache.addNamed(new Map([['198.51.100.1', { id: RANGE + 1 }]]));
+  writeFormerName(maps, '198.51.100.1', RANGE + 1);
   const next = restart();
   assert.deepEqual(
     [[...next.services], [...next.remote], [...next.named], next.sources.floating, next.sources.policy],
@@ -118,29 +119,15 @@ test('only the range of a disconnected cluster has its flag, and not a network o
   );
 });
 
-test("a name never takes a host's address, and keeps the flags of the prefix around its own", () => {
-  const { ipcache, at } = setUp();
-  ipcache.update({
-    native: ['172.16.0.0/12'],
-    host: ['192.0.2.1'],
-    nodes: [{ address: '192.0.2.2', host: '192.0.2.2' }],
-  });
-  ipcache.addNamed(
-    new Map(['192.0.2.1', '192.0.2.2', '172.16.0.1'].map((address) => [address, { id: RANGE }])),
-  );
-  assert.deepEqual(
-    [[...ipcache.named], at('172.16.0.1/32')?.flags],
-    [['172.16.0.1'], NAMED | IpcacheFlag.IPCACHE_NATIVE],
-  );
-});
-
-test('an address of a name that is in the map needs no further space', () => {
+test('other clusters leave space for networks and hosts, and an address that is in the map needs none', () => {
   const { ipcache, map } = setUp();
-  const addresses = Array.from({ length: 15 }, (_, at) => `198.51.100.${at}`);
   map.maxEntries = 16;
-  ipcache.addNamed(new Map(addresses.map((address) => [address, { id: RANGE }])));
-  ipcache.requireSpaceForNamed(addresses);
-  assert.throws(() => ipcache.requireSpaceForNamed(['198.51.100.99']), { name: 'MapFullError' });
+  for (let at = 0; at < 15; at++) {
+    ipcache.requireSpareSpace(`10.222.0.${at}`);
+    ipcache.addRemote(`10.222.0.${at}`, REMOTE);
+  }
+  ipcache.requireSpareSpace('10.222.0.1');
+  assert.throws(() => ipcache.requireSpareSpace('10.222.0.99'), { name: 'MapFullError' });
 });
 
 test('listeners learn only of updates of the addresses that they follow', () => {
@@ -166,6 +153,6 @@ test('the removal of a service or of an unknown name does not compute all entrie
   ipcache.addService('10.210.0.254');
   const update = t.mock.method(ipcache, 'update');
   ipcache.remove('10.210.0.254');
-  ipcache.removeNamed(['198.51.100.1']);
+  ipcache.removeSingle(['198.51.100.1']);
   assert.equal(update.mock.callCount(), 0);
 });

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { fakeMaps } from '../fake-maps.test-support.ts';
 import type { FakeMaps } from '../fake-maps.test-support.ts';
+import { writeFormerName } from './enforcement.test-support.ts';
 import { Ipcache, ipcacheKeyText } from './ipcache.ts';
 
 const HOST = 1;
@@ -167,16 +168,6 @@ test('addresses of other hosts have their identity, the policy range around them
   assert.equal(contents(fake)['192.0.2.8/32'], undefined);
 });
 
-test('an address to which a DNS name has resolved stays that of a host', () => {
-  const { fake, ipcache } = setUp();
-  const [before, after] = ['192.0.2.7', '192.0.2.8'];
-  ipcache.update({ nodes: [{ address: before, host: before }] });
-  ipcache.addNamed(new Map([before, after].map((address) => [address, { id: RANGE }])));
-  assert.deepEqual(contents(fake)[`${before}/32`], [6, 0]);
-  ipcache.update({ nodes: [before, after].map((address) => ({ address, host: address })) });
-  assert.deepEqual(contents(fake)[`${after}/32`], [6, 0], 'it has joined the cluster later');
-});
-
 test('a change of the networks visits no container of another host', (t) => {
   const { fake, ipcache } = setUp();
   const groups = [7];
@@ -189,16 +180,15 @@ test('a change of the networks visits no container of another host', (t) => {
   assert.deepEqual([compared.mock.callCount(), fake.raw('weir_ipcache').size], [0, 54]);
 });
 
-test('an address of a name gives way to the host, returns after it, and does not hide a range that starts there', () => {
-  const { fake, ipcache } = setUp();
+test("an address of the previous release's names stays until it is removed, and does not hide a range that starts there", () => {
+  const fake = fakeMaps();
   const identities = (): unknown[] =>
     ['192.0.2.0/32', '192.0.2.0/24'].map((text) => contents(fake)[text]?.[0]);
-  ipcache.addNamed(new Map([['192.0.2.0', { id: RANGE + 1 }]]));
-  ipcache.update({ host: ['192.0.2.0'], policy: [{ cidr: '192.0.2.0/24', id: RANGE }] });
-  assert.deepEqual(identities(), [HOST, RANGE]);
-  ipcache.update({ host: [] });
+  writeFormerName(fake.maps, '192.0.2.0', RANGE + 1);
+  const ipcache = new Ipcache(fake.maps.ipcache);
+  ipcache.update({ policy: [{ cidr: '192.0.2.0/24', id: RANGE }] });
   assert.deepEqual(identities(), [RANGE + 1, RANGE]);
   ipcache.update({});
-  ipcache.removeNamed(['192.0.2.0']);
+  ipcache.removeSingle(['192.0.2.0']);
   assert.deepEqual(identities(), [undefined, RANGE]);
 });

@@ -6,8 +6,8 @@
  * A lookup returns only the entry with the longest matching prefix, but the prefixes come from independent sources,
  * such as the networks, the policy and the host's addresses. So each entry must also carry what the shorter prefixes
  * around it would have given. `update` computes all entries from the sources, and writes those that differ. Addresses
- * of services, of remote containers and of DNS names can number thousands, so they are added one by one. These are the
- * "single" entries, and the last kind is called "named".
+ * of services and of remote containers can number thousands, so they are added one by one. These are the "single"
+ * entries.
  *
  * For example, a rule names 10.0.0.0/8 and a network has 10.210.0.0/24. The entry for the /24 gets the identity of the
  * /8, and the flag IPCACHE_UNROUTABLE because it belongs to the cluster (the hosts that run weir together): an address
@@ -24,8 +24,8 @@ import { ERRNO, MapFullError } from '../../../base/kernel/index.ts';
 const MAPPED_BITS = 96;
 /** Both defaults are needed: without 0.0.0.0/0, IPv4 addresses would match ::/0. */
 const WORLD = ['0.0.0.0/0', '::/0'];
-/** The fraction of the map that addresses of DNS names may fill. `weir status` warns before it is reached. */
-const NAMED_PART = 15 / 16;
+/** The fraction of the map that other clusters may fill. `weir status` warns before it is reached. */
+const SPARE_PART = 15 / 16;
 
 /** Sources of the prefixes. If several sources contain the same prefix, the last one wins. */
 export interface IpcacheSources {
@@ -85,10 +85,6 @@ const REFUSING_SERVICE = plainEntry(0, IpcacheFlag.IPCACHE_SERVICE | IpcacheFlag
 
 function plainEntry(identity: number, flags: number): IpcacheEntry {
   return { identity, flags, network: 0, tunnel: '::', range: 0, announced: 0, groups: [] };
-}
-
-function isOfHost(entry: IpcacheEntry | undefined): boolean {
-  return entry?.identity === RESERVED.host || entry?.identity === RESERVED['remote-node'];
 }
 
 function isSame(a: IpcacheEntry | undefined, b: IpcacheEntry): boolean {
@@ -212,7 +208,7 @@ export class Ipcache {
     this.#add(address, { ...entry, announced, network, tunnel: host, groups });
   }
 
-  /** Returns the addresses that were added with `addNamed`. Initially those that an earlier process left in the map. */
+  /** Returns the addresses of DNS names that the previous release has left in the map. They apply until the first policy. */
   get named(): ReadonlySet<string> {
     return this.#withFlag(IpcacheFlag.IPCACHE_NAMED);
   }
@@ -227,33 +223,8 @@ export class Ipcache {
     return this.#single.get(address)?.identity ?? 0;
   }
 
-  /** Throws MapFullError if these addresses of DNS names would use space that networks and hosts may need. */
-  requireSpaceForNamed(addresses: Iterable<string>): void {
-    const { maxEntries, name } = this.#map.map;
-    const added = [...addresses].filter((address) => !this.#single.has(address)).length;
-    if (this.#present.size + added > maxEntries * NAMED_PART)
-      throw new MapFullError(name, maxEntries, ERRNO.ENOSPC);
-  }
-
-  /**
-   * Adds or replaces external addresses to which DNS names of the policy have resolved. Ignores those of hosts.
-   * Idempotent.
-   */
-  addNamed(peers: ReadonlyMap<string, { id: number }>): void {
-    const flagged = this.#flagRanges(this.#sources);
-    for (const [address, { id }] of peers) {
-      const { text } = this.#addressPrefix(address);
-      if (isOfHost(this.#present.get(text)?.entry)) continue;
-      const flags = cidrFlags(this.#parse(text), flagged) | IpcacheFlag.IPCACHE_NAMED;
-      this.#add(address, plainEntry(id, flags));
-    }
-  }
-
-  /**
-   * Removes addresses that were added with `addNamed`: they have the identities of the ranges around them again.
-   * Idempotent.
-   */
-  removeNamed(addresses: readonly string[]): void {
+  /** Removes single entries: their addresses have the identities of the ranges around them again. Idempotent. */
+  removeSingle(addresses: readonly string[]): void {
     const removed = addresses.filter((address) => this.#single.delete(address));
     for (const address of removed) this.#prefixesToRecheck.add(this.#addressPrefix(address).text);
     if (removed.length > 0) this.update({});
@@ -266,9 +237,8 @@ export class Ipcache {
   remove(address: string): void {
     if (!this.#single.has(address)) return;
     const { host, nodes } = this.#sources;
-    // `removeNamed` works for any single entry, and restores the entry that the sources give to the address.
     if (host.includes(address) || nodes.some((node) => node.address === address))
-      return this.removeNamed([address]);
+      return this.removeSingle([address]);
     const { text, key } = this.#addressPrefix(address);
     this.#map.delete(key);
     this.#single.delete(address);
@@ -282,6 +252,19 @@ export class Ipcache {
    */
   get sources(): IpcacheSources {
     return this.#sources;
+  }
+
+  /** The CIDRs and addresses of containers and hosts, which no DNS answer can allow. */
+  get inside(): string[] {
+    const { cluster, host, nodes } = this.#sources;
+    return [...cluster, ...host, ...nodes.map(({ address }) => address)];
+  }
+
+  /** Throws MapFullError if an address of another cluster would use space that networks and hosts may need. */
+  requireSpareSpace(address: string): void {
+    const { maxEntries, name } = this.#map.map;
+    if (!this.#single.has(address) && this.#present.size + 1 > maxEntries * SPARE_PART)
+      throw new MapFullError(name, maxEntries, ERRNO.ENOSPC);
   }
 
   /** Returns the address range of an identity. */
@@ -383,17 +366,12 @@ export class Ipcache {
     return desired;
   }
 
-  /**
-   * Makes the entry in `#single` replace the one that the sources give to the same address. The exception is an address
-   * of a DNS name that a host has too: it keeps the host's identity.
-   */
+  /** Makes the entry in `#single` replace the one that the sources give to the same address. */
   #preferSingle(desired: Map<string, Desired>, text: string): void {
     const address = text.slice(0, text.indexOf('/'));
     const entry = this.#single.get(address);
     if (entry === undefined || text !== hostPrefix(address)) return;
-    const isNamed = (entry.flags & IpcacheFlag.IPCACHE_NAMED) !== 0;
-    if (!isNamed || !isOfHost(desired.get(text)?.entry))
-      desired.set(text, { cidr: this.#parse(text), entry });
+    desired.set(text, { cidr: this.#parse(text), entry });
   }
 
   #flagRanges({ cluster, external, disconnected, native }: IpcacheSources): FlagRanges {

@@ -40,6 +40,7 @@ class Host {
     this.enforcement = new Enforcement({
       policyMap: this.map,
       ipcache,
+      namedMap: maps.named,
       cidrs: new CidrIdentities(),
       context: policy,
     });

@@ -89,10 +89,14 @@ test('after any changes of rules, identities and names, the entries are those of
       const [{ id, labels }, toggled] = [peers[endpoint % peers.length]!, rules[rule % rules.length]!];
       if (event === 'local') enforcement.addIdentity(id, labels);
       if (event === 'remote') enforcement.addPeer(id, labels);
-      if (event === 'gone') enforcement.removeIdentity(id);
-      if (event === 'gone') enforcement.removePeer(id);
+      if (event === 'gone') {
+        enforcement.named.detach(`c${id}`);
+        enforcement.removeIdentity(id);
+        enforcement.removePeer(id);
+      }
       if (event === 'name' && named.kind === 'address')
-        enforcement.addNames(named.name ?? '', [named.address]);
+        for (const each of enforcement.identities.local)
+          rig.answer(each.id, named.name ?? '', [named.address]);
       if (!used.delete(toggled)) used.add(toggled);
       enforcement.setKubernetes([...used]);
     }
@@ -121,17 +125,17 @@ test('a subject that the change does not select follows a network that has chang
   assert.equal(hasPeer(300, 701), false);
 });
 
-test('a subject that the change does not select gets the entries for an address whose names have another identity', (t) => {
-  const { enforcement, ipcache, hasPeer } = committed(t);
+test('a subject that the change does not select keeps the entries for the address of its name', (t) => {
+  const { enforcement, hasPeer, answer, namedAt } = committed(t);
   const [own, other] = ofKubernetes(
     { endpointSelector: { matchLabels: { app: 'web' } }, egress: [{ toFQDNs: [{ matchName: 'a.test' }] }] },
     { endpointSelector: { matchLabels: { app: 'db' } }, egress: [{ toFQDNs: [{ matchPattern: '*.test' }] }] },
   );
   enforcement.addIdentity(300, labelsOf('web'));
   enforcement.setKubernetes([own!]);
-  enforcement.addNames('a.test', ['198.51.100.1']);
+  answer(300, 'a.test', ['198.51.100.1']);
   enforcement.setKubernetes([own!, other!]);
-  assert.equal(hasPeer(300, ipcache.identityOf('198.51.100.1')), true);
+  assert.equal(hasPeer(300, namedAt(300, '198.51.100.1')), true);
 });
 
 test('the former generation is deleted whole, although a peer of a subject that has stayed is removed first', (t) => {
@@ -230,41 +234,48 @@ const reaching = (app: number | string, peers: object): object => ({
 });
 
 function subjectsResolvedForAnswerAmong(t: TestContext, count: number): number {
-  const { enforcement, hasPeer, ipcache } = committed(t);
+  const { enforcement, hasPeer, answer, namedAt } = committed(t);
   const apps = Array.from({ length: count }, (_, app) => app);
   for (const app of apps) enforcement.addIdentity(300 + app, labelsOf(app));
   enforcement.apply(parsed(...apps.map((app) => reaching(app, { toFQDNs: [{ matchName: `${app}.test` }] }))));
   const selecting = t.mock.method(RuleIndex.prototype, 'selecting');
-  enforcement.addNames('0.test', ['198.51.100.1']);
+  answer(300, '0.test', ['198.51.100.1']);
   selecting.mock.restore();
-  assert.equal(hasPeer(300, ipcache.identityOf('198.51.100.1')), true);
+  assert.equal(hasPeer(300, namedAt(300, '198.51.100.1')), true);
   return selecting.mock.callCount();
 }
 
-test('a DNS answer resolves as many subjects among 100 as among 10', (t) => {
-  assert.equal(subjectsResolvedForAnswerAmong(t, 100), subjectsResolvedForAnswerAmong(t, 10));
+test('a DNS answer resolves no subject', (t) => {
+  assert.equal(subjectsResolvedForAnswerAmong(t, 10), 0);
 });
 
 test('the address of a DNS answer gets its entries from each kind of rule that can name it', (t) => {
-  const [toName, toAll] = [{ toFQDNs: [{ matchName: 'a.test' }] }, { toFQDNs: [{ matchPattern: '*.test' }] }];
   const web = { endpointSelector: { matchLabels: { app: 'web' } } };
+  const toPorts = manyPorts(1);
   const kinds: Rule[][] = [
-    parsed(reaching('web', toAll)),
-    parsed(reaching('web', { toCIDR: ['198.51.0.0/16'] }), reaching('db', { toCIDR: ['198.51.100.0/24'] })),
-    parsed({ ...web, ingressDeny: [{ fromCIDR: ['198.51.100.0/24'] }] }),
-    parsed(reaching('web', { toEntities: ['world'] })).flatMap((rule) => [
-      rule,
-      { endpointSelector: rule.endpointSelector!, secret: { name: 'key', names: ['a.test'] } },
-    ]),
+    parsed(reaching('web', { toFQDNs: [{ matchPattern: '*.test' }], toPorts })),
+    parsed(
+      reaching('web', { toCIDR: ['198.51.0.0/16'], toPorts }),
+      reaching('db', { toCIDR: ['198.51.100.0/24'] }),
+    ),
+    parsed({ ...web, egressDeny: [{ toCIDR: ['198.51.100.0/24'], toPorts }] }),
+    [{ ...web, secret: { name: 'key', names: ['a.test:1000'] } }],
   ];
+  const toName = {
+    toFQDNs: [{ matchName: 'a.test' }],
+    toPorts: [{ ports: [{ port: '22', protocol: 'TCP' }] }],
+  };
   for (const rules of kinds) {
     const rig = committed(t);
-    const { enforcement } = rig;
-    enforcement.addIdentity(300, labelsOf('web'));
-    enforcement.apply([...rules, ...parsed(reaching('other', toName))]);
-    const before = inForce(rig);
-    enforcement.addNames('a.test', ['198.51.100.1']);
-    assert.notDeepEqual(inForce(rig), before, JSON.stringify(rules));
+    rig.enforcement.addIdentity(300, labelsOf('web'));
+    rig.enforcement.apply([...rules, ...parsed(reaching('web', toName))]);
+    rig.answer(300, 'a.test', ['198.51.100.1']);
+    const id = rig.namedAt(300, '198.51.100.1');
+    const entries = [...rig.entriesOf(300), ...rig.policyMap.requests.entries()];
+    assert.ok(
+      entries.some(({ peer, port }) => peer === id && port === 1000),
+      JSON.stringify(rules),
+    );
     expectAsFromScratch(rig);
   }
 });
@@ -278,10 +289,11 @@ test('after any DNS answers under fixed rules, the entries are those of a comput
   for (const [texts, neighbours, answers] of fc.sample(inputs, sized(25, 1_500))) {
     const [rig, identities] = [committed(t), new Identities([])];
     rig.enforcement.apply(parsed(...texts));
-    for (const { id, labels } of neighbours.map((each) => identities.of(each)))
+    for (const { id, labels } of neighbours.map((each) => identities.of(each))) {
       rig.enforcement.addIdentity(id, labels);
-    for (const answer of answers)
-      if (answer.kind === 'address') rig.enforcement.addNames(answer.name ?? '', [answer.address]);
+      for (const answer of answers)
+        if (answer.kind === 'address') rig.answer(id, answer.name ?? '', [answer.address]);
+    }
     expectAsFromScratch(rig);
   }
 });

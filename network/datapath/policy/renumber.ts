@@ -45,10 +45,10 @@ export interface Numbering {
 }
 
 /**
- * The addresses to which DNS names resolve have an identity, which changes when they get a further name. This maps each
- * new identity to the former ones of its addresses, so that their connections can keep their sets.
+ * The addresses to which DNS names resolve have an identity, which changes when they get a further name. For each subject,
+ * this maps each new identity to the former ones of its addresses, so that their connections can keep their sets.
  */
-export type FormerPeers = ReadonlyMap<number, ReadonlySet<number>>;
+export type FormerPeers = ReadonlyMap<number, ReadonlyMap<number, ReadonlySet<number>>>;
 
 export interface NextPolicy {
   subjects: ReadonlyMap<number, Pick<Resolution, 'entries' | 'requests'>>;
@@ -134,7 +134,7 @@ function findOldPositions(
       for (const distance of DISTANCES) {
         const position = { subject, key, distance };
         const pending = valueAt(pendingFilters, position);
-        for (const peer of next.formerPeers?.get(key.peer) ?? [key.peer]) {
+        for (const peer of next.formerPeers?.get(subject)?.get(key.peer) ?? [key.peer]) {
           const set = valueAt(before, { ...position, key: { ...key, peer } }) ?? 0;
           pending?.previous.add(set);
           if (set !== 0) append(oldPositions, set, { ...position, pending });

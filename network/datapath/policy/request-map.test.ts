@@ -45,7 +45,13 @@ function start(
   const policyMap = new PolicyMap(maps, new Supervisor(silentLog));
   t.after(() => policyMap.close());
   const ipcache = new Ipcache(maps.ipcache);
-  const enforcement = new Enforcement({ policyMap, ipcache, cidrs: new CidrIdentities(), context });
+  const enforcement = new Enforcement({
+    policyMap,
+    ipcache,
+    namedMap: fake.maps.named,
+    cidrs: new CidrIdentities(),
+    context,
+  });
   for (const name of names) enforcement.addIdentity(IDS[name], labelsOf(name));
   enforcement.apply(rules);
   enforcement.commit();
@@ -62,7 +68,7 @@ function start(
   };
   const clausesOf = (client: Name): unknown => requests.sets.get(setOf(client))?.layers.flat();
   const released = (): number[] => [...maps.released.entries()].map(([set]) => set);
-  return { fake, enforcement, ipcache, requests, changes, setOf, clausesOf, released };
+  return { fake, enforcement, requests, changes, setOf, clausesOf, released };
 }
 
 test('a set keeps its number when its rules change or get other numbers', (t) => {
@@ -102,30 +108,6 @@ test('a set whose rules change is not given to further peers', (t) => {
   assert.equal(setOf('a'), set);
   assert.ok(setOf('b') > set);
   assert.deepEqual(clausesOf('b'), clausesOf('a'));
-});
-
-test('of two equal sets, an address keeps its own when a further name resolves to it', (t) => {
-  const rules = (...names: string[]): Rule[] => [
-    {
-      endpointSelector: { matchLabels: { id: 'web' } },
-      egress: [{ toFQDNs: names.map((matchName) => ({ matchName })), toPorts: http(`/${names.length}`) }],
-    },
-  ];
-  const { fake, enforcement, ipcache } = start(t, rules('a.test', 'c.test', 'd.test'));
-  const setAt = (address: string): number | undefined => {
-    const { generation } = fake.maps.config.get(0)!;
-    const key = { prefixLength: 128, generation, subject: IDS.web, direction: 2, protocol: 6, port: 80 };
-    return fake.maps.request.get({ ...key, peer: ipcache.identityOf(address) })?.far;
-  };
-
-  enforcement.addNames('a.test', ['192.0.2.1']);
-  enforcement.addNames('b.test', ['192.0.2.2']);
-  enforcement.apply(rules('a.test', 'b.test', 'c.test', 'd.test'));
-  const before = [setAt('192.0.2.1'), setAt('192.0.2.2')];
-  assert.notEqual(before[0], before[1]);
-  enforcement.addNames('c.test', ['192.0.2.1']);
-  enforcement.addNames('d.test', ['192.0.2.2']);
-  assert.deepEqual([setAt('192.0.2.1'), setAt('192.0.2.2')], before);
 });
 
 test('rules of another kind get a new number', (t) => {

@@ -275,7 +275,7 @@ export class RequestMap implements RequestSets, PeerTable {
       const filter = entry[distance];
       if (filter === undefined) return 0;
       const text = filterText(filter);
-      const formerSet = [...(formerPeers?.get(entry.peer) ?? [])]
+      const formerSet = [...(formerPeers?.get(subject)?.get(entry.peer) ?? [])]
         .map((peer) => valueAt(this.#table, { subject, key: { ...entry, peer }, distance }) ?? 0)
         .find((set) => sets.has(set) && filterText(sets.get(set)!) === text);
       if (formerSet !== undefined) return formerSet;

@@ -60,7 +60,7 @@ test('an addition leaves the entries of known peers, and adds nothing if it has 
 test('an address does not keep the set of its former peer if its rules differ', () => {
   const { requests, replace } = setUp();
   replace(0, { [WEB]: [entry(PEER, '/1')] });
-  const formerPeers = new Map([[OTHER, new Set([PEER])]]);
+  const formerPeers = new Map([[WEB, new Map([[OTHER, new Set([PEER])]])]]);
   requests.add(1, { subject: WEB, requests: [entry(OTHER, '/2')], formerPeers }, () => {});
   assert.deepEqual(requests.setsOf(WEB), [1, 2]);
 });

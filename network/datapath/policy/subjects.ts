@@ -10,7 +10,12 @@
  * If a map is full, identities of other clusters make room (mesh-room.ts).
  */
 import { isDeepStrictEqual } from 'node:util';
-import { isEndpointIdentity, isCidrIdentity, RESERVED } from '../../../base/identity/index.ts';
+import {
+  isEndpointIdentity,
+  isCidrIdentity,
+  isNamedIdentity,
+  RESERVED,
+} from '../../../base/identity/index.ts';
 import {
   EndpointIndex,
   PEER_NETWORK,
@@ -173,10 +178,11 @@ export class Subjects {
   }
 
   /** Returns a test of whether a peer of an entry still exists. */
-  #peerTest({ cidrIds, named }: PeerIndex): (peer: number) => boolean {
-    const external = new Set([...cidrIds.values(), ...named.map(({ id }) => id)]);
+  #peerTest({ cidrIds }: PeerIndex): (peer: number) => boolean {
+    const external = new Set(cidrIds.values());
     return (peer) => {
-      if (isCidrIdentity(peer)) return external.has(peer);
+      // The addresses of a named peer that is gone may still have connections, which then count as the world's.
+      if (isCidrIdentity(peer)) return isNamedIdentity(peer) || external.has(peer);
       return peer === PEER_NETWORK || !isEndpointIdentity(peer) || this.endpoints.get(peer) !== undefined;
     };
   }

@@ -1,34 +1,27 @@
 /**
- * Lets the agent see the queries that containers send to Docker's DNS server, 127.0.0.11. Rules on DNS names need that,
- * but the server is inside each container's network namespace, so these queries never pass the datapath.
+ * Lets weir's resolver see the queries that containers send to Docker's DNS server, 127.0.0.11. Rules on DNS names need
+ * that, but the server is inside each container's network namespace, so these queries never pass the datapath.
  *
- * This file attaches tc filters to the container's loopback device, and opens the agent's sockets in its namespace.
+ * This file attaches tc filters to the container's loopback device, and opens the resolver's sockets in its namespace.
  * While these sockets are open, the filters pass the queries to them. Otherwise Docker's server answers, and the
  * filters copy its answers for the agent (bpf/lib/dns/resolver.h).
  */
-import { closeSync, statSync } from 'node:fs';
-import { createSocket } from 'node:dgram';
-import type { Socket as Datagrams } from 'node:dgram';
-import { createServer, Socket } from 'node:net';
-import type { Server } from 'node:net';
-import { loadResolver, type Maps } from '../../../bpf/index.ts';
+import { statSync } from 'node:fs';
+import { loadResolver, type Maps, openSiblingMaps, type SiblingMaps } from '../../../bpf/index.ts';
 import {
   attachClsactWithClass,
+  type BpfMap,
   type BpfObject,
-  closedFirst,
   detachClsact,
   inNetworkNamespace,
-  openBound,
+  listening,
   openServer,
-  startConnecting,
 } from '../../../base/kernel/index.ts';
+import { DOCKER_DNS, openOwn } from './docker-sockets.ts';
 import { takeUnanswered, type UnansweredQuery } from './unanswered.ts';
 
-export const DOCKER_DNS = '127.0.0.11';
-const DOCKER_PORT = 53;
-/** The port of the agent's sockets on Docker's DNS address, to which the filters pass the queries. */
-const AGENT_PORT = 253;
-const LOCAL = '127.0.0.1';
+/** The port of the resolver's sockets on Docker's DNS address, to which the filters pass the queries. */
+const RESOLVER_PORT = 253;
 /** Index of the loopback device in every network namespace. */
 const LOOPBACK = 1;
 
@@ -54,7 +47,7 @@ export class DockerResolvers {
 
   /**
    * Attaches or replaces the filters, which outlast this process. Queries that are `guarded` never reach Docker's server: they
-   * wait while the agent has no socket for them. `lists` guards all queries, but only while domains are blocked.
+   * wait while the resolver has no socket for them. `lists` guards all queries, but only while domains are blocked.
    */
   attach(
     sandbox: string,
@@ -65,54 +58,32 @@ export class DockerResolvers {
     inNetworkNamespace(sandbox, () => attachClsactWithClass({ egress, ingress }, LOOPBACK, endpointId));
   }
 
-  /** Opens the socket that gets the container's UDP queries in place of Docker's server. */
-  takeDatagrams(sandbox: string): Datagrams {
-    return this.#open(sandbox, () => openServer(DOCKER_DNS, AGENT_PORT, 'UDP'), wrapDatagrams);
+  /** The map that marks the resolver's sockets. */
+  get ownSockets(): BpfMap {
+    return this.#object.map('weir_own_socket');
   }
 
-  /** Removes and returns the UDP queries that have waited for the socket of `takeDatagrams`. */
+  /** The maps with the names for which the filters leave a query to Docker's server. */
+  get siblings(): SiblingMaps {
+    return openSiblingMaps(this.#object);
+  }
+
+  /** Opens the socket that gets the container's queries in place of Docker's server, and returns its descriptor. */
+  take(sandbox: string, transport: 'TCP' | 'UDP'): number {
+    return openOwn(this.ownSockets, sandbox, () => {
+      const fd = openServer(DOCKER_DNS, RESOLVER_PORT, transport);
+      return transport === 'TCP' ? listening(fd) : fd;
+    });
+  }
+
+  /** Removes and returns the UDP queries that have waited for the socket of `take`. */
   takeUnanswered(endpointId: number): UnansweredQuery[] {
     return takeUnanswered(this.#maps, endpointId);
-  }
-
-  /** Opens the socket that gets the container's TCP connections in place of Docker's server. */
-  takeConnections(sandbox: string): Server {
-    const listen = (fd: number): Server =>
-      createServer({ allowHalfOpen: true, noDelay: true }).listen({ fd });
-    return this.#open(sandbox, () => closedFirst(openServer(DOCKER_DNS, AGENT_PORT, 'TCP')), listen);
-  }
-
-  /** Opens a socket for queries to Docker's server. */
-  openDatagrams(sandbox: string): Datagrams {
-    return this.#open(sandbox, () => openBound(LOCAL, 'UDP').fd, wrapDatagrams);
-  }
-
-  /** Connects to Docker's server. */
-  connect(sandbox: string): Socket {
-    const connect = (fd: number): Socket => {
-      startConnecting(fd, DOCKER_DNS, DOCKER_PORT);
-      return new Socket({ fd, readable: true, writable: true });
-    };
-    return this.#open(sandbox, () => openBound(LOCAL).fd, connect);
   }
 
   close(): void {
     this.#loaded?.close();
     this.#loaded = undefined;
-  }
-
-  /** Opens a socket that the filters recognize as the agent's, and returns the result of `use`. Closes it if that throws. */
-  #open<T>(sandbox: string, open: () => number, use: (fd: number) => T): T {
-    const fd = inNetworkNamespace(sandbox, open);
-    try {
-      const key = Buffer.alloc(4);
-      key.writeInt32LE(fd);
-      this.#object.map('weir_own_socket').update(key, Buffer.alloc(4));
-      return use(fd);
-    } catch (error) {
-      closeSync(fd);
-      throw error;
-    }
   }
 }
 
@@ -133,10 +104,4 @@ export function detachResolver(sandbox: string): void {
  */
 export function isNamespace(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.dev === statSync('/proc/self/ns/net').dev;
-}
-
-function wrapDatagrams(fd: number): Datagrams {
-  return createSocket('udp4')
-    .on('error', () => {})
-    .bind({ fd });
 }

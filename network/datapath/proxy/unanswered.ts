@@ -1,7 +1,7 @@
 /**
- * The agent answers DNS queries of containers. If it restarts, the queries of that moment would be lost, and clients
+ * The resolver answers DNS queries of containers. If it restarts, the queries of that moment would be lost, and clients
  * would repeat them only after seconds. So the BPF programs keep each UDP query in a map until it is answered
- * (bpf/lib/dns/unanswered.h). This file takes them out of the map, so that the new agent can answer them.
+ * (bpf/lib/dns/unanswered.h). This file takes them out of the map, so that the new process can answer them.
  */
 import { decodeUnanswered, decodeUnansweredKey, type Maps, unansweredSize } from '../../../bpf/index.ts';
 
@@ -19,7 +19,10 @@ export interface UnansweredQuery {
  * container's interface. With 0, it takes the queries of all containers to other servers instead. It also deletes all
  * queries that are too old. Call it once the sockets for new queries are open.
  */
-export function takeUnanswered({ unanswered }: Maps, endpointId: number): UnansweredQuery[] {
+export function takeUnanswered(
+  { unanswered }: Pick<Maps, 'unanswered'>,
+  endpointId: number,
+): UnansweredQuery[] {
   const oldest = process.hrtime.bigint() - MAX_AGE_NS;
   const queries: UnansweredQuery[] = [];
   for (const { key, value } of [...unanswered.entries()]) {

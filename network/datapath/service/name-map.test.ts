@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fakeMaps } from '../fake-maps.test-support.ts';
+import { lookUpName } from './name-key.ts';
 import { NameMap } from './name-map.ts';
 import type { ServiceName } from './name-map.ts';
 
@@ -18,7 +19,8 @@ function setup() {
       .filter(([key]) => key.name !== '')
       .map(([key, { ip4, ip6 }]) => `${key.group} ${key.name} ${ip4} ${ip6}`)
       .toSorted();
-  return { map: maps.name, raw: raw('weir_name'), names: new NameMap(maps.name), writes, entries };
+  const lookUp = (name: string, groups: number[]) => lookUpName(maps.name, name, { groups });
+  return { lookUp, map: maps.name, raw: raw('weir_name'), names: new NameMap(maps.name), writes, entries };
 }
 
 test('writes names in the format of DNS messages, with an unspecified address for a missing family', () => {
@@ -88,21 +90,20 @@ test('a network group with names has an entry for the root, and only those', () 
 });
 
 test('resolves names as the datapath does', () => {
-  const { names } = setup();
+  const { lookUp, names } = setup();
   names.set([WEB, SHORT, DB]);
-  assert.deepEqual(names.resolve('\x03web\x04weir', [2, 3]), ['10.210.0.9', 'fd00::9']);
-  assert.deepEqual(names.resolve('\x02db\x04weir', [3]), ['fd00::8']);
-  assert.equal(names.resolve('\x02db\x04weir', [2]), null);
-  for (const name of ['', '\x04weir', '\x07example\x03org'])
-    assert.equal(names.resolve(name, [3]), undefined, name);
+  assert.deepEqual(lookUp('\x03web\x04weir', [2, 3]), ['10.210.0.9', 'fd00::9']);
+  assert.deepEqual(lookUp('\x02db\x04weir', [3]), ['fd00::8']);
+  assert.equal(lookUp('\x02db\x04weir', [2]), null);
+  for (const name of ['', '\x04weir', '\x07example\x03org']) assert.equal(lookUp(name, [3]), undefined, name);
 });
 
 test('a label that only contains the bytes of ".weir" does not put a name below it', () => {
-  const { names } = setup();
+  const { lookUp, names } = setup();
   names.set([WEB]);
   for (const name of ['\x01a\x06b\x04weir', '\x06b\x04weir', '\x01a\x05\x04weir'])
-    assert.equal(names.resolve(name, [3]), undefined, name);
-  assert.equal(names.resolve('\x06b\x04weir\x04weir', [3]), null);
+    assert.equal(lookUp(name, [3]), undefined, name);
+  assert.equal(lookUp('\x06b\x04weir\x04weir', [3]), null);
 });
 
 test('a container of another host gets and loses its name with one write, however many names there are', () => {
@@ -132,9 +133,9 @@ test('a service takes precedence over a container of another host with the same 
 });
 
 test('a name of an unreachable host exists without addresses', () => {
-  const { names } = setup();
+  const { lookUp, names } = setup();
   names.setContainer({ ...SHORT, addresses: [], isUnreachable: true });
-  assert.deepEqual(names.resolve('\x03web', [3]), []);
+  assert.deepEqual(lookUp('\x03web', [3]), []);
 });
 
 test('the agent has all addresses of NAME.NETWORK, also if the map has no room for the name', () => {
@@ -150,8 +151,8 @@ test('the agent has all addresses of NAME.NETWORK, also if the map has no room f
 });
 
 test('a container of this host comes before those of others, and after a service', () => {
-  const { names } = setup();
-  const resolve = (): unknown => names.resolve('\x03web', [3]);
+  const { lookUp, names } = setup();
+  const resolve = (): unknown => lookUp('\x03web', [3]);
   names.setContainer({ name: 'web', group: 3, addresses: ['10.0.1.1'] });
   names.setLocal({ name: 'web', group: 3, addresses: ['10.0.0.1'] });
   assert.deepEqual(resolve(), ['10.0.0.1']);
@@ -167,12 +168,12 @@ test('a container of this host comes before those of others, and after a service
 });
 
 test('containers are also NAME.weir while their network group has local names', () => {
-  const { names, entries } = setup();
+  const { lookUp, names, entries } = setup();
   names.setContainer({ name: 'far', group: 3, addresses: ['10.0.1.1'] });
   names.setLocal({ name: 'db', group: 3, addresses: ['10.0.0.1'] });
   names.setContainer({ name: 'late', group: 3, addresses: ['10.0.1.2'] });
   assert.deepEqual(
-    ['\x02db', '\x03far', '\x04late'].flatMap((name) => names.resolve(`${name}\x04weir`, [3])),
+    ['\x02db', '\x03far', '\x04late'].flatMap((name) => lookUp(`${name}\x04weir`, [3])),
     ['10.0.0.1', '10.0.1.1', '10.0.1.2'],
   );
   names.setContainer({ name: 'late', group: 3, addresses: [] });

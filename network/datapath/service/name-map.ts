@@ -13,10 +13,10 @@
  * host is also named `web`, queries still get the service's address.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { BugError, describeError, ipFamily, Listeners } from '../../../base/core/index.ts';
-import { EndpointFlag, nameKeyOffset, nameKeySize } from '../../../bpf/index.ts';
+import { describeError, ipFamily, Listeners } from '../../../base/core/index.ts';
 import type { Maps, NameEntry, NameKey } from '../../../bpf/index.ts';
 import { type MeshName, MeshNames } from './mesh-names.ts';
+import { encodeName, isMapName } from './name-key.ts';
 
 export interface ServiceName {
   /** Lower case, without the final dot: "web.weir" or "web". */
@@ -42,13 +42,7 @@ export interface ContainerName extends ServiceName {
 type GroupName = Pick<ServiceName, 'name' | 'group'>;
 type Entry = readonly [NameKey, NameEntry];
 
-/** The values that a map entry has for a family in which the name has no address. */
-const UNSPECIFIED: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
 const DOMAIN = '.weir';
-/** The suffix ".weir" as DNS messages encode it, with the label's length in place of the dot. */
-const BELOW_WEIR = '\x04weir';
-/** Enough for a label of 63 characters below "weir". */
-const MAX_LENGTH = nameKeySize - nameKeyOffset.name;
 /**
  * The maximum number of NAME.NETWORK entries: a quarter of the map, which leaves room for ordinary names. The agent
  * answers the rest.
@@ -57,36 +51,12 @@ const MAX_QUALIFIED = 8192;
 /** Names of a mesh are added only while less than this fraction of the map is used. */
 const MESH_FILL = 0.75;
 
-/** Whether DNS messages can contain the name, and the datapath answers it. */
-function isValid(name: string): boolean {
-  return name.length + 1 < MAX_LENGTH && name.split('.').every((label) => /^[^A-Z]{1,63}$/.test(label));
-}
-
-/** Returns a name as in DNS messages, without the last zero: each label after a byte with its length. */
-function encode(name: string): string {
-  if (!isValid(name)) throw new BugError(`"${name}" is not a valid name of a service`);
-  return name
-    .split('.')
-    .map((label) => String.fromCharCode(label.length) + label)
-    .join('');
-}
-
-/**
- * Whether "weir" is the last of several labels in an encoded name. Its last bytes do not tell, because a label may
- * contain any byte, also one that looks like a length.
- */
-function endsInWeir(name: string): boolean {
-  let last = 0;
-  for (let at = 0; at < name.length; at += 1 + name.charCodeAt(at)) last = at;
-  return last > 0 && name.slice(last) === BELOW_WEIR;
-}
-
 function nameEntry({ name, group, addresses }: ServiceName): Entry {
   const [ip4 = '0.0.0.0', ip6 = '::'] = ([4, 6] as const).map((family) =>
     addresses.find((address) => ipFamily(address) === family),
   );
   return [
-    { group, name: encode(name) },
+    { group, name: encodeName(name) },
     { ip4, ip6 },
   ];
 }
@@ -161,19 +131,9 @@ export class NameMap {
     return this.#problem;
   }
 
-  /**
-   * Looks up a name in the map, as bpf/lib/dns/dns.h does. `name` is encoded as in DNS messages. `groups` are the
-   * network groups of the container that asks, and `flags` those of its endpoint. Returns the addresses; null if the
-   * name ends in ".weir" and does not exist; and undefined if weir does not answer for the name.
-   */
-  resolve(name: string, groups: readonly number[], flags = 0): readonly string[] | null | undefined {
-    const isBelowWeir = endsInWeir(name);
-    if ((flags & EndpointFlag.ENDPOINT_POD) !== 0 && !isBelowWeir) return undefined;
-    if (name.length >= MAX_LENGTH && isBelowWeir && !this.#mesh.isEmpty) return null;
-    if (name.length === 0 || name.length >= MAX_LENGTH) return undefined;
-    const [found] = groups.flatMap((group) => this.#map.get({ group, name }) ?? []);
-    if (found !== undefined) return [found.ip4, found.ip6].filter((address) => !UNSPECIFIED.has(address));
-    return isBelowWeir ? null : undefined;
+  /** Whether any name of another cluster exists. */
+  get hasMesh(): boolean {
+    return !this.#mesh.isEmpty;
   }
 
   /** Returns the addresses of all reachable containers of other hosts for NAME.NETWORK; undefined if none has the name. */
@@ -211,7 +171,7 @@ export class NameMap {
 
   /** Adds, replaces or removes a name of containers in a mesh. Ignores one that is too long. Throws MapFullError. */
   setMesh(name: MeshName, exists: boolean): void {
-    if (!isValid(name.name)) return;
+    if (!isMapName(name.name)) return;
     if (exists) this.#mesh.set(name);
     else this.#mesh.delete(name);
     this.#update(name, false);
@@ -226,8 +186,8 @@ export class NameMap {
 
   /** Returns whether a service on networks of these groups has a name. */
   hasService(name: string, groups: readonly number[]): boolean {
-    if (!isValid(name)) return false;
-    return groups.some((group) => this.#serviceKeys.has(entryText([{ group, name: encode(name) }])));
+    if (!isMapName(name)) return false;
+    return groups.some((group) => this.#serviceKeys.has(entryText([{ group, name: encodeName(name) }])));
   }
 
   /** Returns whether containers on networks of these groups can resolve names. */
@@ -265,7 +225,7 @@ export class NameMap {
     const isQualified = exists && name.isQualified === true;
     if (isQualified) this.#qualified.set(`${name.group} ${name.name}`, name.addresses);
     else this.#qualified.delete(`${name.group} ${name.name}`);
-    if (!isValid(name.name)) return;
+    if (!isMapName(name.name)) return;
     const key = groupNameKey(name);
     if (isQualified && this.#qualified.size > MAX_QUALIFIED && !this.#remote.has(key)) return;
     if (exists) this.#remote.set(key, name);
@@ -278,7 +238,7 @@ export class NameMap {
    * hosts. In a network group with such names, each container also has the name NAME.weir.
    */
   setLocal(name: ServiceName): void {
-    if (!isValid(name.name)) return;
+    if (!isMapName(name.name)) return;
     const [key, { size }, before] = [groupNameKey(name), this.#local, this.#localCounts.get(name.group) ?? 0];
     if (name.addresses.length > 0) this.#local.set(key, name);
     else this.#local.delete(key);
@@ -403,7 +363,7 @@ export class NameMap {
   }
 
   #writeOne(written: Map<string, Entry>, name: GroupName): void {
-    const text = entryText([{ group: name.group, name: encode(name.name) }]);
+    const text = entryText([{ group: name.group, name: encodeName(name.name) }]);
     if (this.#serviceKeys.has(text)) return;
     const ofMesh = this.#meshAddresses(name, written.has(text) || written.size < this.#meshEntryLimit);
     const addresses = this.#nameAddresses(name) ?? ofMesh;

@@ -1,6 +1,6 @@
 /** What happens to hosts. Each event ends when agent, dockerd and containers run again. */
 import type { LabHost } from '../host.ts';
-import { killProxies } from '../proxies.ts';
+import { killProxies, killResolver } from '../proxies.ts';
 import { until } from '../run.ts';
 import { flushConntrack } from '../sockets.ts';
 import type { Site } from './site.ts';
@@ -38,10 +38,11 @@ async function restartDockerd(site: Site, host: LabHost): Promise<void> {
 
 export const EVENTS = {
   'a reboot': onEach(reboot),
-  'a kill of agent and proxies': whileAgentIsDown(killProxies),
+  'a kill of agent and proxies': whileAgentIsDown((host) => killProxies(host).then(() => killResolver(host))),
   'a restart of dockerd': onEach(restartDockerd),
   'a kill of the agent': whileAgentIsDown(async () => {}),
   'a kill of the proxies': onEach((_, host) => killProxies(host)),
+  'a kill of the resolver': onEach((_, host) => killResolver(host)),
   "a deletion of weir's devices": onEach(async (_, host) => {
     for (const device of ['weirl7', 'weirdns', 'weir-vxlan'])
       await host.run(['ip', 'link', 'delete', device]);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { deserialize, serialize } from 'node:v8';
 import { countTurns } from '../../../base/core/turns.test-support.ts';
-import { DomainCollector, DomainSet, NEVER } from './domain-set.ts';
-import { domainText, EXACT, EXCEPTION, tryDomainEntry, tryName } from './entry.ts';
+import { DomainCollector, DomainSet, EXACT, EXCEPTION, NEVER } from './domain-set.ts';
 
 const setOf = (names: string[], flags = 0): Promise<DomainSet> =>
   DomainSet.NONE.changed(
@@ -38,17 +38,10 @@ test('a list with too many domains is refused', () => {
   assert.throws(fill, { code: 'BLOCK_LIST_FULL' });
 });
 
-test('each form of an entry is printed as it is read', () => {
-  const texts = ['a.test', '|a.test^', '||zip^', '@@a.test', '@@|a.test^'];
-  assert.deepEqual(
-    texts.map((text) => domainText(tryDomainEntry(text)!)),
-    texts,
-  );
-});
-
-test('a name has at most 253 characters, also in ASCII, and no part of a URL', () => {
-  const longest = `${`${'a'.repeat(62)}.`.repeat(3)}${'a'.repeat(59)}.test`;
-  assert.deepEqual([tryName(longest), tryName(`${longest}.`)], [longest, longest]);
-  for (const text of [`a${longest}`, longest.replace('a', 'ü'), 'bücher.test/path', 'bücher%2etest'])
-    assert.equal(tryName(text), undefined, text);
+test('the table of a set finds the same entries in another process', async () => {
+  const set = await setOf(numbered(100), EXACT);
+  const copy = DomainSet.fromTable(deserialize(serialize(set.table)) as DomainSet['table']);
+  for (const name of numbered(100))
+    assert.deepEqual(copy.named(name), [{ name, flags: EXACT, until: NEVER }]);
+  assert.deepEqual(copy.named('other.test'), []);
 });

@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { UDP } from '../../base/core/index.ts';
-import { sketchOf } from '../../base/core/sketch.test-support.ts';
-import { BlockedNames } from './blocked-names.ts';
+import { UDP } from '../../../base/core/index.ts';
 import {
   describeResponse,
   encodeName,
@@ -10,8 +8,9 @@ import {
   record,
   responseTo,
   TYPE,
-} from './proxy/dns.test-support.ts';
-import { responseCode } from './proxy/message.ts';
+} from '../proxy/dns.test-support.ts';
+import { responseCode } from '../proxy/message.ts';
+import { BlockedQueries } from './refusals.ts';
 
 const ENDS = {
   client: { address: '10.0.0.2', port: 999 },
@@ -19,14 +18,14 @@ const ENDS = {
   protocol: UDP,
 } as const;
 
-function open(isPod = false) {
-  const lists: (string | undefined)[] = [];
-  const endpoint = { addresses: [ENDS.client.address], owner: { identity: 300, labels: [], isPod } };
-  const names = new BlockedNames({
-    datapath: { endpoints: { withAddress: () => endpoint } } as never,
-    publish: ({ blockList }) => lists.push(blockList),
+function open({ isPod = false, isActive = true } = {}) {
+  const lists: string[] = [];
+  const names = new BlockedQueries({
+    isActive: () => isActive,
+    findList: (name, alias) => (name === 'ads.test' && alias !== 'exempt.test' ? 'ads' : undefined),
+    isPod: () => isPod,
+    onBlocked: (_name, list) => lists.push(list),
   });
-  names.use((name) => (name === 'ads.test' ? 'ads' : undefined));
   return { names, lists };
 }
 
@@ -42,6 +41,7 @@ test('a response is refused and reported if a blocked name is anywhere among its
   const { names, lists } = open();
   const result = (...each: string[]): string => describeResponse(names.filter(chain(...each), ENDS));
   assert.equal(result('shop.test', 'cdn.test'), 'shop.test 192.0.2.9');
+  assert.equal(result('exempt.test', 'ads.test'), 'exempt.test 192.0.2.9');
   assert.equal(result('shop.test', 'a.test', 'ads.test', 'cdn.test'), 'shop.test NXDOMAIN');
   assert.deepEqual(lists, ['ads']);
 });
@@ -55,7 +55,7 @@ test('a query with a name that weir cannot read is refused, and another protocol
 });
 
 test('lists do not apply to pods', () => {
-  const { names } = open(true);
+  const { names } = open({ isPod: true });
   assert.equal(names.refuse(queryFor('ads.test'), ENDS), undefined);
   assert.equal(describeResponse(names.filter(chain('shop.test', 'ads.test'), ENDS)), 'shop.test 192.0.2.9');
 });
@@ -71,30 +71,13 @@ test('a query for a blocked name gets NXDOMAIN and is reported, unless a contain
   assert.deepEqual(lists, ['ads']);
 });
 
-test('without lists nothing is refused, and only the first and the last list are announced', () => {
-  const { names } = open();
-  const seen: boolean[] = [];
-  names.onChange.add(() => void seen.push(names.isActive));
-  names.use(() => 'all');
-  names.use(undefined);
+test('without lists nothing is refused', () => {
+  const { names } = open({ isActive: false });
   assert.equal(names.refuse(queryFor('ads.test'), ENDS), undefined);
   assert.equal(describeResponse(names.filter(chain('shop.test', 'ads.test'), ENDS)), 'shop.test 192.0.2.9');
-  names.use(() => 'all');
-  assert.deepEqual(seen, [false, true]);
 });
 
 test('a response without a readable question passes', () => {
   const response = Buffer.alloc(12);
   assert.equal(open().names.filter(response, ENDS), response);
-});
-
-test('a blocked name is refused without a report if its client has ended', () => {
-  const names = new BlockedNames(
-    sketchOf<ConstructorParameters<typeof BlockedNames>[0]>({
-      datapath: { endpoints: { withAddress: () => undefined } },
-      publish: () => assert.fail('a flow needs an endpoint'),
-    }),
-  );
-  names.use(() => 'ads');
-  assert.equal(describeResponse(names.refuse(queryFor('ads.test'), ENDS)!), 'ads.test NXDOMAIN');
 });

@@ -1,13 +1,16 @@
 /**
  * The domains of one block list. A million strings in a `Set` would slow down each garbage collection, so they are
  * records in one buffer, with a hash table of their offsets. A record has the expiry time (4 bytes, little-endian), the
- * flags, the length of the name, and the name. Long loops yield to the event loop, because DNS queries wait meanwhile.
+ * flags, the length of the name, and the name. Long loops yield to the event loop, because the agent has other work.
  */
 import { randomInt } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { UserError } from '../../../base/core/index.ts';
-import type { DomainEntry } from './entry.ts';
 
+/** A flag of an entry: it does not include the subdomains. */
+export const EXACT = 1;
+/** A flag of an entry: it keeps other entries from blocking. */
+export const EXCEPTION = 2;
 /** The expiry time of a permanent entry. Others are in seconds since the epoch. */
 export const NEVER = 0xffff_ffff;
 const [FLAGS, LENGTH, NAME] = [4, 5, 6];
@@ -19,15 +22,28 @@ const TURN = 8192;
 const MAX_BYTES = 96 * 1024 * 1024;
 /** The buffer of a collector grows by this many bytes at a time. */
 const STEP = 65_536;
-/** The seed is random, so that the author of a list cannot choose names that share a bucket. */
-const SEED = randomInt(2 ** 30);
+
+export interface DomainEntry {
+  /** In lower case and in ASCII, without a final dot. */
+  name: string;
+  flags: number;
+}
+
+/** What the resolver needs of a set. It survives a structured clone. */
+export interface DomainTable {
+  bytes: Buffer;
+  /** Each bucket has the offset of a record plus one, or 0. At least half of them are free. */
+  buckets: Uint32Array;
+  /** The seed of the hash is random, so that the author of a list cannot choose names that share a bucket. */
+  seed: number;
+}
 
 export interface StoredDomain extends DomainEntry {
   until: number;
 }
 
-function hashName(name: string): number {
-  let hash = SEED;
+function hashName(name: string, seed: number): number {
+  let hash = seed;
   for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ name.charCodeAt(at), 0x0100_0193);
   return hash ^ (hash >>> 15);
 }
@@ -37,26 +53,44 @@ function readRecord(bytes: Buffer, at: number): StoredDomain {
   return { name, flags: bytes[at + FLAGS]!, until: bytes.readUInt32LE(at) };
 }
 
+function emptyTable(bytes: Buffer, count: number): DomainTable {
+  return {
+    bytes,
+    buckets: new Uint32Array(2 ** Math.ceil(Math.log2(2 * count + 1))),
+    seed: randomInt(2 ** 30),
+  };
+}
+
 /** A set does not change once it is built. */
 export class DomainSet {
-  static readonly NONE = new DomainSet(Buffer.alloc(0), 0);
+  static readonly NONE = new DomainSet(emptyTable(Buffer.alloc(0), 0));
   size = 0;
   /** No entry expires before this time. */
   firstExpiry = NEVER;
   bytes: Buffer;
-  /** Each bucket has the offset of a record plus one, or 0. At least half of them are free. */
   readonly #buckets: Uint32Array;
+  readonly #seed: number;
 
-  private constructor(bytes: Buffer, count: number) {
+  private constructor({ bytes, buckets, seed }: DomainTable) {
     this.bytes = bytes;
-    this.#buckets = new Uint32Array(2 ** Math.ceil(Math.log2(2 * count + 1)));
+    this.#buckets = buckets;
+    this.#seed = seed;
+  }
+
+  /** Returns a set that finds the entries of another process's set. */
+  static fromTable(table: DomainTable): Pick<DomainSet, 'named'> {
+    return new DomainSet(table);
+  }
+
+  get table(): DomainTable {
+    return { bytes: this.bytes, buckets: this.#buckets, seed: this.#seed };
   }
 
   /** Builds a set in the buffer of these records. Of equal entries, it keeps one with the latest expiry time. */
   static async of(bytes: Buffer): Promise<DomainSet> {
     let [count, end] = [0, 0];
     for (let at = 0; at < bytes.length; at += NAME + bytes[at + LENGTH]!) count++;
-    const set = new DomainSet(bytes, count);
+    const set = new DomainSet(emptyTable(bytes, count));
     for (let at = 0; count > 0; count--) {
       const entry = readRecord(bytes, at);
       const [bucket, size] = [set.#findBucket(entry), NAME + entry.name.length];
@@ -84,7 +118,11 @@ export class DomainSet {
   named(name: string): StoredDomain[] {
     const found: StoredDomain[] = [];
     const mask = this.#buckets.length - 1;
-    for (let bucket = hashName(name) & mask; this.#buckets[bucket] !== 0; bucket = (bucket + 1) & mask) {
+    for (
+      let bucket = hashName(name, this.#seed) & mask;
+      this.#buckets[bucket] !== 0;
+      bucket = (bucket + 1) & mask
+    ) {
       const at = this.#buckets[bucket]! - 1;
       if (this.#hasNameAt(at, name)) found.push(readRecord(this.bytes, at));
     }
@@ -129,7 +167,7 @@ export class DomainSet {
   /** Returns the bucket of an entry, or the free one in which it belongs. */
   #findBucket({ name, flags }: DomainEntry): number {
     const mask = this.#buckets.length - 1;
-    for (let bucket = hashName(name) & mask; ; bucket = (bucket + 1) & mask) {
+    for (let bucket = hashName(name, this.#seed) & mask; ; bucket = (bucket + 1) & mask) {
       const at = this.#buckets[bucket]! - 1;
       if (at < 0 || (this.bytes[at + FLAGS] === flags && this.#hasNameAt(at, name))) return bucket;
     }

@@ -1,0 +1,108 @@
+import assert from 'node:assert/strict';
+import { createSocket } from 'node:dgram';
+import { EventEmitter, once } from 'node:events';
+import { connect, Server, Socket } from 'node:net';
+import { test, type TestContext } from 'node:test';
+import { sketchOf } from '../../../base/core/sketch.test-support.ts';
+import { until } from '../../../base/core/wait.test-support.ts';
+import { DatagramSocket, listening, openBound } from '../../../base/kernel/index.ts';
+import { ALLOWED, describeResponse, HOST, queryFor, responsesUntilEnd } from '../proxy/dns.test-support.ts';
+import { withLength } from '../proxy/stream.ts';
+import { DockerServer } from './docker-server.ts';
+import type { Served } from './protocol.ts';
+import type { ServerParts } from './server-parts.ts';
+import { ResolverState } from './state.ts';
+
+const SERVER = '192.0.2.53';
+const SERVED: Served = {
+  ...{ address: '10.0.0.2', endpointId: 1, groups: [], servers: [SERVER], behindBridge: [], held: [] },
+  ...{ isWaiting: false, isForwardedInside: false, hasReplicas: false, deniesNames: false },
+};
+
+/** Serves a container on loopback. `ways` lists from where it would send queries to its server, which gets none. */
+async function serve(context: TestContext, change: Partial<Served> = {}) {
+  const [ways, reported]: [string[], string[]] = [[], []];
+  const idle = Object.assign(new EventEmitter(), { close() {}, connect() {}, send() {} });
+  const parts = sketchOf<ServerParts>({
+    maps: { unanswered: { entries: () => [].values() } },
+    clients: { forwarded: () => ALLOWED },
+    blocked: { refuse: () => undefined },
+    namesOf: () => (name) => (name === '\x03web\x04test' ? ['10.0.0.9'] : undefined),
+    report: (response) => void reported.push(describeResponse(response)),
+  });
+  const redirect = {
+    openAtPort: () => (ways.push('UDP at the port'), idle),
+    connectAtPort: () => (ways.push('TCP at the port'), new Socket().on('error', () => {})),
+  };
+  const server = new DockerServer(Object.assign(parts, { redirect, state: new ResolverState() }), 'ns', {
+    ...SERVED,
+    ...change,
+  });
+  const [udp, tcp] = [openBound(HOST, 'UDP'), openBound(HOST)];
+  const listen = context.mock.method(Server.prototype, 'listen');
+  server.receive(udp.fd);
+  server.listen(listening(tcp.fd));
+  const [datagrams, stream] = [createSocket('udp4'), connect(tcp.port, HOST).on('error', () => {})];
+  context.after(() => {
+    server.close();
+    datagrams.close();
+    stream.destroy();
+  });
+  await Promise.all([once(stream, 'connect'), once(datagrams.bind(0, HOST), 'listening')]);
+  context.mock.method(DatagramSocket.prototype, 'connect', () => void ways.push('UDP from the host'));
+  context.mock.method(Socket.prototype, 'connect', function (this: Socket) {
+    ways.push('TCP from the host');
+    return this;
+  });
+  return {
+    server,
+    datagrams,
+    stream,
+    port: udp.port,
+    ways,
+    reported,
+    listener: listen.mock.calls[0]!.this as Server,
+  };
+}
+
+for (const [behindBridge, way, title] of [
+  [[SERVER], 'at the port', 'queries that Docker would send through a bridge enter it at the port'],
+  [
+    [],
+    'from the host',
+    'other queries leave from the host, because the container could forge the answers to its own sockets',
+  ],
+] as const)
+  test(title, async (context) => {
+    const { datagrams, stream, port, ways } = await serve(context, { behindBridge });
+    datagrams.send(queryFor('a.example'), port, HOST);
+    stream.write(withLength(queryFor('a.example')));
+    await until('both queries', () => ways.length === 2);
+    assert.deepEqual(ways.toSorted(), [`TCP ${way}`, `UDP ${way}`]);
+  });
+
+test('each held query is answered once, unless it has no source port', async (context) => {
+  const { server, datagrams, reported } = await serve(context);
+  const held = [0, datagrams.address().port].map((port) => ({
+    query: queryFor('web.test'),
+    client: { address: HOST, port },
+  }));
+  for (let count = 0; count < 2; count++) server.update({ ...SERVED, held });
+  const [response] = (await once(datagrams, 'message')) as [Buffer];
+  assert.deepEqual([describeResponse(response), reported], ['web.test 10.0.0.9', ['web.test 10.0.0.9']]);
+});
+
+test('a connection that cannot be accepted does not end the process', async (context) => {
+  const { listener, stream } = await serve(context);
+  listener.emit('error', new Error('accept EMFILE'));
+  assert.deepEqual(await responsesUntilEnd(stream.end(withLength(queryFor('web.test')))), [
+    'web.test 10.0.0.9',
+  ]);
+});
+
+test('closing the server closes both of its sockets', async (context) => {
+  const { server, listener } = await serve(context);
+  const close = context.mock.method(DatagramSocket.prototype, 'close');
+  server.close();
+  assert.deepEqual([listener.listening, close.mock.callCount()], [false, 1]);
+});
