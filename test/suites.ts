@@ -316,6 +316,13 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
     concerns: 'features/cni',
   },
   {
+    name: 'lookups without the agent',
+    files: 'without-agent',
+    peers: 'dockerd-28 release-9e541de7',
+    concerns: 'features/names bpf/lib/dns bpf/lib/policy/named.h base/process',
+  },
+  { name: 'Postfix', files: 'protect-mail', peers: 'postfix', concerns: 'features/names features/protect' },
+  {
     name: 'DNS',
     files: 'dns-* hidden-lookups names replica-names seen-queries',
     concerns: 'features/names bpf/lib/dns bpf/resolver.bpf.c',
