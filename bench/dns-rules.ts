@@ -1,6 +1,6 @@
 /**
- * Measures DNS queries of a container with DNS rules, which pass the agent, compared with those of a container without.
- * The agent needs a CPU of its own.
+ * Measures DNS queries of a container with DNS rules, which pass the resolver, compared with those of a container without.
+ * The resolver needs a CPU of its own.
  */
 import { compare, paired } from './paired.ts';
 import type { Report } from './report.ts';
@@ -42,7 +42,7 @@ export async function dnsRules(testbed: Testbed, rounds: number): Promise<Report
         base: times.free,
         again: times.again,
       }),
-      compare({ what: '64 queries at a time', unit: '/s', bar: { atLeast: 0.4 } }, rates.ruled, {
+      compare({ what: '64 queries at a time', unit: '/s', bar: { atLeast: 0.8 } }, rates.ruled, {
         base: rates.free,
         again: rates.again,
       }),

@@ -14,9 +14,11 @@ import { connectRate } from './connect-rate.ts';
 import { clusterJoins } from './cluster-joins.ts';
 import { convergence } from './convergence.ts';
 import { deadHost } from './dead-host.ts';
+import { dnsAddresses } from './dns-addresses.ts';
 import { dnsDenial } from './dns-denial.ts';
 import { dnsLookups } from './dns-lookups.ts';
 import { dnsRules } from './dns-rules.ts';
+import { dnsSiblings } from './dns-siblings.ts';
 import { dockerApi } from './docker-api.ts';
 import { dockerRun } from './docker-run.ts';
 import { dockerdRestart } from './dockerd-restart.ts';
@@ -28,6 +30,7 @@ import { floating } from './floating.ts';
 import { flows } from './flows.ts';
 import { clusterFootprint, footprint } from './footprint.ts';
 import { page } from './page.ts';
+import { protectNames } from './protect-names.ts';
 import { protect } from './protect.ts';
 import { history } from './history.ts';
 import { hostStack } from './host-stack.ts';
@@ -80,7 +83,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   flows: { run: flows, rounds: 5 },
   protect: { run: protect, rounds: 5 },
   history: { run: history, rounds: 5 },
-  // This runs before all benchmarks with services. Those outlast their containers, and make the agent answer lookups.
+  // This runs before all benchmarks with services. Those outlast their containers, and make the resolver answer lookups.
   'dns-lookups': { run: dnsLookups, rounds: 15 },
   'published-port': { run: publishedPort, rounds: 9 },
   floating: { run: floating, rounds: 101 },
@@ -98,6 +101,9 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'dead-host': { run: deadHost, rounds: 3 },
   'dns-denial': { run: dnsDenial, rounds: 9 },
   'dns-rules': { run: dnsRules, rounds: 9 },
+  'dns-addresses': { run: dnsAddresses, rounds: 9 },
+  'dns-siblings': { run: dnsSiblings, rounds: 31 },
+  'protect-names': { run: protectNames, rounds: 5 },
   requests: { run: requests, rounds: 15 },
   https: { run: https, rounds: 15 },
   'first-request': { run: firstRequest, rounds: 31 },
@@ -149,8 +155,10 @@ const IPV4_ONLY = new Set([
     'cluster-joins',
     'cluster-footprint',
     'convergence',
+    'dns-addresses',
     'dns-denial',
     'dns-rules',
+    'dns-siblings',
     'outside-stream',
     'docker-api',
   ],
@@ -169,6 +177,7 @@ const IPV4_ONLY = new Set([
   'floating',
   'history',
   'protect',
+  'protect-names',
 ]);
 
 const ARGUMENTS = {

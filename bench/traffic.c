@@ -8,7 +8,10 @@
  *   traffic connect CPU ADDRESS PORT MS    opens connections until the server resets them; {"perSecond"}
  *   traffic knock CPU ADDRESS PORT PORTS RATE MS  connects to PORTS closed ports in turn, RATE times a second; {"seconds"}
  *   traffic answer CPU PORT                answers DNS queries with one address
+ *   traffic fresh CPU PORT                 the same with a new address in each answer
  *   traffic resolve CPU ADDRESS PORT MS OPEN  sends DNS queries for 512 names, OPEN at a time; {"p50","perSecond"}
+ *   traffic lookups CPU ADDRESS PORT COUNT OPEN  the same until COUNT are answered
+ *   traffic watch ADDRESS PORT             queries 000.example every 5 ms until SIGTERM; {"slowest"} in ns, {"failed"}
  *   traffic tick ADDRESS PORT INTERVAL_US  sends numbered datagrams with their time
  *   traffic first ADDRESS PORT             prints the ms from its start to its first connection, then waits for SIGTERM
  *   traffic reach ADDRESS PORT             connects once; {"start","connected"} on the monotonic clock in ns
@@ -22,6 +25,7 @@
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -307,7 +311,7 @@ static const char RECORD[] = "\xc0\x0c\0\1\0\1\0\0\0\x3c\0\4\xc6\x33\x64\1";
 #define QUERY_SIZE (sizeof(QUERY) - 1)
 #define RECORD_SIZE (sizeof(RECORD) - 1)
 
-static _Noreturn int serve_answers(char **arguments)
+static _Noreturn void answer_queries(char **arguments, bool is_fresh)
 {
 	struct place address = at("::", arguments[1]), client;
 	int fd = open_socket(AF_INET6, SOCK_DGRAM);
@@ -316,24 +320,38 @@ static _Noreturn int serve_answers(char **arguments)
 	run_on(arguments[0]);
 	if (bind(fd, &address.any, address.size))
 		fail("bind");
-	for (;;) {
+	for (uint32_t count = 0;; count++) {
+		const uint32_t fresh = htonl(11 << 24 | (count & 0xffffff));
+
 		client.size = sizeof(client.six);
 		if (recvfrom(fd, message, QUERY_SIZE, 0, &client.any, &client.size) != QUERY_SIZE)
 			continue;
 		message[2] |= '\x80'; /* response */
 		message[7] = 1;	      /* answers */
 		memcpy(message + QUERY_SIZE, RECORD, RECORD_SIZE);
+		if (is_fresh)
+			memcpy(message + sizeof(message) - sizeof(fresh), &fresh, sizeof(fresh));
 		sendto(fd, message, sizeof(message), 0, &client.any, client.size);
 	}
 }
 
+static int serve_answers(char **arguments)
+{
+	answer_queries(arguments, false);
+}
+
+static int serve_fresh(char **arguments)
+{
+	answer_queries(arguments, true);
+}
+
 /* Each query has a number of its own, so that a late answer is not taken for that of another. */
-static int measure_answers(char **arguments)
+static int measure_queries(char **arguments, uint64_t duration, size_t limit)
 {
 	uint32_t *samples = malloc(MAX_SAMPLES * sizeof(*samples));
 	struct place address = at(arguments[1], arguments[2]);
 	const struct timeval timeout = { .tv_usec = 200000 };
-	const uint64_t duration = strtoull(arguments[3], NULL, 10) * 1000000, start = now();
+	const uint64_t start = now();
 	int fd = open_socket(address.any.sa_family, SOCK_DGRAM), open = atoi(arguments[4]);
 	static uint64_t sent[1 << 16];
 	char query[QUERY_SIZE], answer[512];
@@ -345,7 +363,7 @@ static int measure_answers(char **arguments)
 	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout));
 	if (connect(fd, &address.any, address.size))
 		fail("connect");
-	for (int more = open; now() - start < duration && count < MAX_SAMPLES;) {
+	for (int more = open; now() - start < duration && count < limit;) {
 		for (; more > 0; more--, next++) {
 			memcpy(query, &next, sizeof(next));
 			/* equal questions would share an answer */
@@ -365,8 +383,49 @@ static int measure_answers(char **arguments)
 	}
 	if (!count)
 		fail("no answer");
+	duration = now() - start;
 	qsort(samples, count, sizeof(*samples), by_value);
 	printf("{\"p50\":%u,\"perSecond\":%.0f}\n", samples[count / 2], count * 1e9 / duration);
+	return 0;
+}
+
+static int measure_answers(char **arguments)
+{
+	return measure_queries(arguments, strtoull(arguments[3], NULL, 10) * 1000000, MAX_SAMPLES);
+}
+
+static int measure_lookups(char **arguments)
+{
+	const size_t count = strtoul(arguments[3], NULL, 10);
+
+	return measure_queries(arguments, 60000000000, count < MAX_SAMPLES ? count : MAX_SAMPLES);
+}
+
+static int watch_lookups(char **arguments)
+{
+	const struct place address = at(arguments[0], arguments[1]);
+	const struct timeval timeout = { .tv_sec = 5 };
+	const struct timespec pause = { .tv_nsec = 5000000 };
+	unsigned long long slowest = 0, failed = 0;
+	sigset_t end;
+
+	sigemptyset(&end);
+	sigaddset(&end, SIGTERM);
+	sigprocmask(SIG_BLOCK, &end, NULL);
+	do {
+		const int fd = open_socket(address.any.sa_family, SOCK_DGRAM);
+		const uint64_t start = now();
+		char answer[512];
+		uint64_t took;
+
+		setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout));
+		sendto(fd, QUERY, QUERY_SIZE, 0, &address.any, address.size);
+		failed += recv(fd, answer, sizeof(answer), 0) < (ssize_t)(QUERY_SIZE + RECORD_SIZE);
+		took = now() - start;
+		slowest = took > slowest ? took : slowest;
+		close(fd);
+	} while (sigtimedwait(&end, NULL, &pause) < 0);
+	printf("{\"slowest\":%llu,\"failed\":%llu}\n", slowest, failed);
 	return 0;
 }
 
@@ -396,6 +455,7 @@ static const struct mode {
 	{ "accept", 2, serve_accept },	{ "connect", 4, measure_connects }, { "knock", 6, knock },
 	{ "answer", 2, serve_answers }, { "resolve", 5, measure_answers },  { "tick", 3, send_ticks },
 	{ "reach", 2, measure_reach },	{ "gaps", 1, watch_gaps },	    { "first", 2, measure_first_connection },
+	{ "fresh", 2, serve_fresh },	{ "lookups", 5, measure_lookups },  { "watch", 2, watch_lookups },
 };
 
 int main(int count, char **arguments)
