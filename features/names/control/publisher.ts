@@ -16,7 +16,7 @@ import { type DnsServer, serversAt } from '../rules/dns-server.ts';
 import type { ProxiedNames } from '../rules/proxied-names.ts';
 import { describeClient, type DescriptionParts, describeSubject, selectorsOf } from './descriptions.ts';
 import type { ResolverLink } from './link.ts';
-import { holdNamespace } from './namespaces.ts';
+import { holdNamespace, namespaceKey } from './namespaces.ts';
 
 /** The time between two checks of what changes without an event, such as the host's resolv.conf. */
 const CHECK_MS = 1000;
@@ -166,8 +166,26 @@ export class Publisher {
     const settings = [datapath.audit, ...files].join();
     this.#isAllDue ||= settings !== this.#checked.settings;
     this.#checked = { at: isDue ? now : this.#checked.at, settings };
-    for (const [endpoint, { changedAt }] of isDue ? this.#published : [])
-      if (now - changedAt < STARTING_MS) this.#due.add(endpoint);
+    for (const [endpoint, { changedAt, client }] of isDue ? this.#published : [])
+      if (now - changedAt < STARTING_MS || this.#hasVanished(endpoint, client)) this.#due.add(endpoint);
+  }
+
+  /**
+   * Whether another runtime has deleted a container's namespace without a word. The resolver must let go of it, because
+   * weir notices such an end only when the kernel deletes the interface.
+   */
+  #hasVanished(endpoint: Endpoint, { namespace }: Client): boolean {
+    const { lacksResolver = false, isPod = false } = endpoint.owner ?? {};
+    return (
+      (lacksResolver || isPod) &&
+      namespace !== undefined &&
+      namespace !== namespaceKey(this.#namespaceOf(endpoint) ?? '')
+    );
+  }
+
+  #namespaceOf({ addresses: [address = ''] }: Endpoint): string | undefined {
+    const sandbox = this.#options.endpoints.sandboxOf(address);
+    return sandbox && this.#options.runtime.namespaceOf(sandbox);
   }
 
   #serversAt(server: string, protocol: number): readonly DnsServer[] {
@@ -211,15 +229,16 @@ export class Publisher {
     link.items.set('client', key, client);
     const changedAt = this.#changed.has(endpoint) ? now : (before?.changedAt ?? -Infinity);
     this.#published.set(endpoint, { client, changedAt });
-    return before !== undefined && before.client.identity !== client.identity;
+    return (
+      before !== undefined &&
+      (before.client.identity !== client.identity || before.client.namespace !== client.namespace)
+    );
   }
 
   #describe(endpoint: Endpoint, owner: Owner): Client {
-    const { endpoints, link, runtime } = this.#options;
-    const sandbox = endpoints.sandboxOf(endpoint.addresses[0] ?? '');
     return {
       ...describeClient(this.#parts, { endpoint, owner }, this.#asked.get(endpoint)?.values() ?? []),
-      namespace: holdNamespace(link.items, sandbox && runtime.namespaceOf(sandbox)),
+      namespace: holdNamespace(this.#options.link.items, this.#namespaceOf(endpoint)),
     };
   }
 
