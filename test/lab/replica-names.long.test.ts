@@ -179,7 +179,7 @@ names.test('rules and flows apply to the queries that Docker forwards from a con
 });
 
 names.test(
-  'a name leads to the local replica while the agent is stopped, then to all again',
+  'while the agent is stopped, a name keeps its replicas, and a first lookup finds one',
   async (host) => {
     const untilServedBy = (wanted: string[]): Promise<unknown> =>
       until(
@@ -187,11 +187,12 @@ names.test(
         async () => (await servedBy(host, 81)).join() === wanted.join(),
         60_000,
       );
+    await untilApiIs(host, ALL);
     await host.killAgent();
-    assert.deepEqual(await dig(host, 'client', 'api'), addresses(['api-1']));
+    assert.deepEqual(await dig(host, 'client', 'api'), addresses(ALL));
     for (const name of ['api-2', 'api-2.shop'])
       assert.deepEqual(await dig(host, 'free', name), addresses(['api-2']), name);
-    await untilServedBy(['api-1']);
+    await untilServedBy(ALL);
     await cluster.startAgent(0);
     await untilServedBy(ALL);
   },
