@@ -65,6 +65,10 @@ async function withProxy(datapath: Datapath, sandbox: string, work: () => Promis
     redirect.close();
     proxy.close();
   }
+  await rig.until(
+    'its connections are closed',
+    () => [...datapath.object.maps.direct.entries()].length === 0,
+  );
 }
 
 test('the agent answers names of services over TCP while it runs, and policy applies to the server', async () => {

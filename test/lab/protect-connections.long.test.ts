@@ -141,7 +141,12 @@ test('a learned name carries as many open connections of one container as its li
     const own = [...open.keys()].filter((title) => title.startsWith(service)).length;
     const sockets: TLSSocket[] = [];
     const lane = async (count: number): Promise<void> => {
-      for (let done = 0; done < count; done++) sockets.push(await handshake(host, service, 'api.example'));
+      for (let done = 0; done < count; done++) {
+        const socket = await handshake(host, service, 'api.example');
+        sockets.push(socket);
+        // The server closes a connection that has had no request for a minute.
+        assert.ok(await answers(socket));
+      }
     };
     try {
       await Promise.all(
