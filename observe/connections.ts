@@ -19,7 +19,7 @@ import { CtState, EventType, PolicyDirection } from '../bpf/index.ts';
 import { isOutside } from '../policy/index.ts';
 import type { FlowEvent } from './event.ts';
 import { ResolvedNames } from './flows/resolved-names.ts';
-import { type HostClient, HostClients } from './host-clients.ts';
+import { type HostClient, HostClients, mayBePrivate } from './host-clients.ts';
 import { RequestLog, type RequestLogOptions, type SavedRequests } from './requests/request-log.ts';
 import type { ConnectionEnds, SeenConnection, WithNames } from './seen-connection.ts';
 
@@ -77,17 +77,17 @@ const PROTOCOLS_WITH_PORTS = new Set([TCP, UDP, SCTP]);
 function connectionKey(seen: SeenConnection): string {
   const { other, resolved } = seen;
   const port = `${seen.direction} ${seen.protocol} ${seen.port}`;
-  const peer = `${seen.peer} ${other?.project} ${other?.subject} ${other?.isService} ${seen.isAway}`;
+  const peer = `${seen.peer} ${other?.project} ${other?.subject} ${other?.isService} ${seen.isAway} ${seen.lan}`;
   return `${peer} ${resolved?.address} ${resolved?.name} ${port} ${seen.hasRequestRules} ${seen.foreignAnswer}`;
 }
 
 const subjectKey = ({ project, subject, isService }: SeenConnection): string =>
   `${project} ${subject} ${isService}`;
 
-/** Returns the other end of a container's connection. All clients outside the cluster count as `world`. */
+/** Returns the other end of a container's connection. All clients of the internet count as `world`. */
 function peerAddress({ direction, source, sourceIdentity, destination }: FlowEvent): string {
   if (direction === PolicyDirection.DIRECTION_EGRESS) return destination;
-  return isOutside(sourceIdentity) ? 'world' : source;
+  return isOutside(sourceIdentity) && !mayBePrivate(source) ? 'world' : source;
 }
 
 /** Packs endpoint, direction, protocol and port into one number, which is cheaper than building a text for each event. */

@@ -31,6 +31,11 @@ const PRIVATE_RANGES = [
   'fe80::/10',
 ].map((text) => parseCidr(text));
 
+/** Whether an address begins like one in a private range. Unlike `privateRangeAround`, it is fast enough for each packet. */
+export function mayBePrivate(address: string): boolean {
+  return /^(10\.|100\.|169\.254\.|172\.|192\.168\.|f[cde])/.test(address);
+}
+
 /** Returns the private range that contains an address; undefined for a public address. */
 export function privateRangeAround(address: string): string | undefined {
   const client = parseCidr(address);

@@ -13,7 +13,7 @@ export type { ConnectionEnds, Named, SeenConnection, WithNames } from './seen-co
 export type { DnsEvent, FlowEvent, RequestEvent } from './event.ts';
 export type { FlowFilter } from './monitor/monitor.ts';
 export type { FlowContainer, FlowNames } from './flow.ts';
-export { CLIENTS_PER_RANGE, type HostClient, privateRangeAround } from './host-clients.ts';
+export { CLIENTS_PER_RANGE, type HostClient, mayBePrivate, privateRangeAround } from './host-clients.ts';
 export { assembleFlow, type FlowKind, type Occurrence } from './occurrence.ts';
 export { isGeneratedName } from './generated-names.ts';
 export { Monitor } from './monitor/monitor.ts';

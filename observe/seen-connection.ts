@@ -28,6 +28,8 @@ export interface ConnectionEnds extends Named {
   peer: string;
   /** The peer, if it is a container. Hosts of an earlier release do not report it. */
   other?: Named;
+  /** If the peer is `world`: the private range of that client. Absent for the internet, and for a client that Docker hides. */
+  lan?: string;
   /** Set if that container is on another host. */
   isAway?: true;
   /** Set if only the server's host knows whether the server's rules have allowed the connection. */

@@ -18,6 +18,8 @@ export function endNameSources({ datapath, connections }: NameSources): Connecti
   return {
     endpoints: () => datapath.endpoints.list(),
     remote: (address) => datapath.overlay.list().get(address),
+    isOwnAddress: (address) =>
+      datapath.endpoints.hasAddress(address) || !datapath.enforcement.named.isExternal(address),
     nameOf: (address, container) =>
       datapath.enforcement.named.namesOf(address, container)[0] ??
       connections.resolved.namesOf(container, address)[0],

@@ -18,6 +18,7 @@ import {
   isWritable,
   type Named,
   namedBy,
+  privateRangeAround,
   type RequestEvent,
   type SeenConnection,
 } from '../../observe/index.ts';
@@ -32,6 +33,8 @@ export interface EndNames {
   endpoints: () => readonly Endpoint[];
   /** Returns a container of another host. */
   remote: (address: string) => { name: string; labels: readonly string[] } | undefined;
+  /** Whether an address is that of a host or a container. A client of the world that has it is hidden behind it. */
+  isOwnAddress?: (address: string) => boolean;
   /** Returns a DNS name that the container with this ID has resolved to an address. */
   nameOf: (address: string, container: string) => string | undefined;
 }
@@ -108,7 +111,7 @@ function findNamedEnds(
   const isAway = event.sourceEndpoint === 0 || event.destinationEndpoint === 0;
   if (container !== undefined) return { ...withPeer(own, container), ...(isAway && { isAway }) };
   if (isEndpointIdentity(identity)) return undefined; // the container has ended
-  if (direction === 'ingress') return { ...own, peer: HOSTS[identity] ?? 'world' };
+  if (direction === 'ingress') return { ...own, ...outsideClient(names, address, identity) };
   return {
     ...own,
     ...outsidePeer(names, subject.containerId, { address, identity }),
@@ -159,6 +162,17 @@ function endsBetween(client: Named, server: Named): (ConnectionEnds & Pick<SeenC
     { ...withPeer(server, client), direction: 'ingress' },
   ] as const;
   return both.filter(({ cluster }) => cluster === undefined);
+}
+
+/** Returns the peer for a client that is not a container. */
+function outsideClient(
+  names: EndNames,
+  address: string,
+  identity: number,
+): Pick<ConnectionEnds, 'peer' | 'lan'> {
+  if (identity in HOSTS) return { peer: HOSTS[identity]! };
+  const lan = privateRangeAround(address);
+  return { peer: 'world', ...(lan !== undefined && names.isOwnAddress?.(address) === false && { lan }) };
 }
 
 /** Returns the peer for a destination that is not a container. */

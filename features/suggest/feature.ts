@@ -4,7 +4,16 @@
  * `db`. They also record the containers' DNS lookups, which the rules must keep working, and provide the command's API
  * routes.
  */
-import { type api, respondInTurns, type Routes, TCP, UDP } from '../../base/core/index.ts';
+import { join } from 'node:path';
+import {
+  type api,
+  backgroundTasks,
+  describeError,
+  respondInTurns,
+  type Routes,
+  TCP,
+  UDP,
+} from '../../base/core/index.ts';
 import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
 import { isEndpointIdentity, RESERVED } from '../../base/identity/index.ts';
 import { clusterSubsystem } from '../../cluster/feature.ts';
@@ -21,6 +30,7 @@ import { collectObservedTimes, collectSeen, collectSuggestions, type Tolerance }
 import { endNameSources, namesNow } from './end-names.ts';
 import { endsOfQuery, endsOfRequest, nameEnds } from './ends.ts';
 import { hostSuggestionFor } from './host.ts';
+import { LOOKUP_FILE, LookupFile } from './lookup-file.ts';
 import { LookupFlows } from './lookup-flows.ts';
 import { answerEntry, isOutsideAnswer } from './lookups.ts';
 import { collectObservations, type ObservationQuery, openConnections } from './observations.ts';
@@ -28,6 +38,9 @@ import type { HostSources } from './sources.ts';
 
 /** The shortest time between two records of one container's DNS answers. */
 const RECORD_INTERVAL_MS = 1_000;
+/** A power cut loses the lookups of this time. */
+const SAVE_MS = 300_000;
+const DAY_MS = 86_400_000;
 const NOT_AUDITING = 'clients outside are recorded only in audit mode: run `weir firewall mode audit`';
 
 /** Records for suggestions which containers need DNS, and which servers Docker or the agent query for them. */
@@ -84,7 +97,7 @@ const dockerLookupsSubsystem = defineSubsystem({
 export const lookedUpSubsystem = defineSubsystem({
   name: 'DNS names for suggestions',
   needs: [datapathSubsystem, runtimeSubsystem, monitorSubsystem, dnsSubsystem],
-  open: ({ connections, datapath, flowLog, monitor: { names }, runtime }) => {
+  open: ({ config, connections, datapath, flowLog, log, monitor: { names }, runtime, supervisor }) => {
     const flows = new LookupFlows({
       isContainer: (address) =>
         isEndpointIdentity(names.partyAt(address).identity) || names.serviceName(address) !== undefined,
@@ -96,7 +109,23 @@ export const lookedUpSubsystem = defineSubsystem({
       store: (entry) => connections.store(entry),
     });
     flowLog.onFlow.add((flow) => flows.add(flow, Date.now()));
-    return { lookedUp: flows.lookedUp, lookupFlows: flows };
+    const file = new LookupFile(join(config.stateDir, LOOKUP_FILE), flows.lookedUp);
+    const save = (): Promise<void> => file.save(Date.now() - config.historyDays * DAY_MS);
+    const tasks = backgroundTasks(supervisor, [
+      { name: 'save the names of lookups', everyMs: SAVE_MS, afterMs: SAVE_MS, run: save },
+    ]);
+    return {
+      lookedUp: flows.lookedUp,
+      lookupFlows: flows,
+      restore: () => file.load(log),
+      serve: tasks.serve,
+      close: async () => {
+        await tasks.close();
+        await save().catch((error: unknown) =>
+          log.warn('cannot save the names of lookups', { reason: describeError(error) }),
+        );
+      },
+    };
   },
 });
 
@@ -165,4 +194,7 @@ export async function suggestForHost(sources: HostSources, seconds: number): Pro
   return { ...suggestion, notes: [NOT_AUDITING, ...(suggestion.notes ?? [])] };
 }
 
-export const suggestFeature: Feature = { subsystems: [suggestionsSubsystem, dockerLookupsSubsystem] };
+export const suggestFeature: Feature = {
+  subsystems: [suggestionsSubsystem, dockerLookupsSubsystem],
+  stateFiles: [`${LOOKUP_FILE}*`],
+};

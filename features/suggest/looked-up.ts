@@ -28,6 +28,8 @@ export interface Lookup {
   /** The queried name or, with `isServer`, the address of a DNS server that is not configured for the client. */
   text: string;
   isServer?: true;
+  /** Set if the client has asked for the name's mail servers. */
+  isMail?: true;
   lastSeen: number;
 }
 
@@ -41,16 +43,21 @@ export class LookedUp {
   /** The lookups by client, starting with the client that has been idle the longest. */
   readonly #clients = new Map<string, OfClient>();
   #latest: OfClient | undefined;
+  /** Counts the lookups that were recorded. */
+  changes = 0;
 
   /** Records a lookup. Returns false if it repeats a recent one. */
   add(lookup: Lookup): boolean {
     const ofClient = this.#clients.get(lookup.client) ?? { lookups: new Map(), local: new Set() };
-    if (Math.abs(lookup.lastSeen - (ofClient.lookups.get(lookup.text)?.lastSeen ?? 0)) < REPEAT_MS)
+    const former = ofClient.lookups.get(lookup.text);
+    const isMail = lookup.isMail ?? former?.isMail;
+    if (Math.abs(lookup.lastSeen - (former?.lastSeen ?? 0)) < REPEAT_MS && isMail === former?.isMail)
       return false;
+    this.changes++;
     // Skip the move to the end if possible: it makes a small map allocate a new table, which only a full collection frees.
     if (ofClient !== this.#latest) setLatest(this.#clients, lookup.client, ofClient, MOST_CLIENTS);
     this.#latest = ofClient;
-    setLatest(ofClient.lookups, lookup.text, lookup, MOST_NAMES);
+    setLatest(ofClient.lookups, lookup.text, isMail ? { ...lookup, isMail } : lookup, MOST_NAMES);
     return true;
   }
 

@@ -3,7 +3,7 @@
  * container's rules list a name, the container can resolve only the listed names, and only with its configured servers.
  * With these records, a suggestion can keep the lookups that work today, or warn about them.
  *
- * The input is the flows, of which only successful DNS answers count. The lookups are kept in memory (looked-up.ts). A
+ * The input is the flows, of which only successful DNS answers count. The lookups are kept apart from the history (looked-up.ts). A
  * name that leads to this host or to a container also goes into the history of connections, because no connection would
  * show that name.
  */
@@ -71,7 +71,8 @@ export class LookupFlows {
     // Docker and weir answer for the names of containers whatever the rules are, but a server in a container does not.
     const isOfContainer = Boolean(destination.containerName) && dns.addresses.length > 0;
     if (!isOfContainer && !isOutsideAnswer(dns, isContainer)) return;
-    if (!this.lookedUp.add({ client, text: dns.query, lastSeen })) return;
+    if (!this.lookedUp.add({ client, text: dns.query, lastSeen, ...(dns.type === 'MX' && { isMail: true }) }))
+      return;
     const isLocal = dns.addresses.some((address) => isHost(address) || isContainer(address));
     const entry = isLocal ? this.lookedUp.localEntry(named, dns.query, lastSeen) : undefined;
     if (entry !== undefined) store(entry);

@@ -5,7 +5,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type api, flatMapInSteps, inTurns, SCTP, TCP, UDP } from '../../base/core/index.ts';
-import { type Named, namedBy, type SeenConnection } from '../../observe/index.ts';
+import { mayBePrivate, type Named, namedBy, type SeenConnection } from '../../observe/index.ts';
 import { isOutside } from '../../policy/index.ts';
 import { endNameSources, namesNow } from './end-names.ts';
 import { nameEnds } from './ends.ts';
@@ -28,7 +28,6 @@ export interface Observations {
   running: Named[];
   /** Connections from other hosts to which rules on requests have applied. */
   checked?: SeenConnection[];
-  /** The lookups since the agent started. */
   lookups?: Lookup[];
   /** The covered time, as durations instead of dates, because the clocks of hosts may differ. */
   coverage?: Omit<api.ObservedTime, 'node'>;
@@ -73,7 +72,7 @@ export async function openConnections(sources: NameSources): Promise<SeenConnect
   const keyed = (await datapath.conntrack.list())
     .filter(({ replied, closing, protocol }) => replied && !closing && WITH_PORTS.has(protocol))
     .map((each) => {
-      const client = isOutside(each.sourceIdentity) ? 'world' : each.source;
+      const client = isOutside(each.sourceIdentity) && !mayBePrivate(each.source) ? 'world' : each.source;
       return [`${client} ${each.destination} ${each.protocol} ${each.destinationPort}`, each] as const;
     });
   const endpointIds = new Map(

@@ -162,6 +162,14 @@ export class NamedAddresses {
     return [...names];
   }
 
+  /** Whether a name can allow an address: it is neither a host's, nor in the ranges of weir's networks, nor link-local. */
+  isExternal(address: string): boolean {
+    const { sources } = this.#ipcache;
+    if (this.#external?.sources !== sources)
+      this.#external = { sources, test: externalTest(this.#ipcache.inside) };
+    return this.#external.test(address);
+  }
+
   /** Sets the peers of a new subject, or deletes those of one that has no endpoints. */
   setSubject(subject: number, peers: NamedPeers | undefined): void {
     if (peers === undefined) this.#subjects.delete(subject);
@@ -355,12 +363,9 @@ export class NamedAddresses {
 
   /** Records a name of an address. Returns whether the address is external and the name is new. */
   #record({ container, name, address }: NamedAddress): boolean {
-    const { sources } = this.#ipcache;
-    if (this.#external?.sources !== sources)
-      this.#external = { sources, test: externalTest(this.#ipcache.inside) };
     const byContainer = this.#names.get(address) ?? new Map<string, Set<string>>();
     const names = byContainer.get(container) ?? new Set();
-    if (names.has(name) || !this.#external.test(address)) return false;
+    if (names.has(name) || !this.isExternal(address)) return false;
     this.#names.set(address, byContainer.set(container, names.add(name)));
     this.#addresses.add(container, address);
     return true;
