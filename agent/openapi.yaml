@@ -4158,6 +4158,7 @@ components:
         entry:
           { type: string, description: 'As in weir.egress; also with the peer internet, or /icmp for ping' }
         decision: { type: string, description: 'The ID in the review' }
+        reason: { type: string, description: 'In a plan: why the entry allows more than was seen' }
         until: { type: string, description: 'RFC 3339 in UTC' }
     Protection:
       type: object
@@ -4171,7 +4172,7 @@ components:
       additionalProperties: false
       required: [action]
       properties:
-        action: { type: string, enum: [learn, enforce, 'off', remove] }
+        action: { type: string, enum: [learn, enforce, 'off', add, remove] }
         names:
           { type: array, items: { type: string }, description: 'Projects, PROJECT/SERVICE, or containers' }
         all: { type: boolean, description: 'In place of names' }
@@ -4190,7 +4191,17 @@ components:
             description: 'With enforce: how much history to use. Default: since learning began',
           }
         entries:
-          { type: array, items: { type: string }, description: 'With remove: the entries of the rules' }
+          {
+            type: array,
+            items: { type: string },
+            description: 'With add or remove: the entries of the rules',
+          }
+        direction: { type: string, enum: [ingress, egress], description: 'With add. Default: egress' }
+        exact:
+          {
+            type: boolean,
+            description: 'With enforce: learn no patterns of names, no ranges of ports, and no mail to any server',
+          }
         only:
           {
             type: array,
@@ -4213,6 +4224,12 @@ components:
         added: { type: array, items: { $ref: '#/components/schemas/ProtectedRule' } }
         removed: { type: array, items: { $ref: '#/components/schemas/ProtectedRule' } }
         notes: { type: array, items: { type: string } }
+        closes:
+          {
+            type: array,
+            items: { type: string },
+            description: 'The published ports that are no longer open to everybody, as sentences',
+          }
         behind: { $ref: '#/components/schemas/HostsBehind' }
     ProtectionLabels:
       type: object

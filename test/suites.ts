@@ -321,6 +321,12 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
     peers: 'dockerd-28 release-9e541de7',
     concerns: 'features/names bpf/lib/dns bpf/lib/policy/named.h base/process',
   },
+  {
+    name: 'wider rules',
+    files: 'protect-width',
+    peers: 'dockerd-28',
+    concerns: 'features/protect features/suggest',
+  },
   { name: 'Postfix', files: 'protect-mail', peers: 'postfix', concerns: 'features/names features/protect' },
   {
     name: 'DNS',

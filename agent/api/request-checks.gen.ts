@@ -208,15 +208,18 @@ const ProtectedRule = c.object({
   action: c.oneOf('allow', 'extend', 'deny', 'ignore'),
   entry: c.text(),
   decision: c.text(),
+  reason: c.text(),
   until: c.text(),
 }, ['subject', 'direction', 'action', 'entry']);
 const ProtectionRequest = c.object({
-  action: c.oneOf('learn', 'enforce', 'off', 'remove'),
+  action: c.oneOf('learn', 'enforce', 'off', 'add', 'remove'),
   names: c.orNull(c.list(c.text())),
   all: c.orNull(c.boolean),
   seconds: c.integer(1, 31536000),
   sinceSeconds: c.integer(1, 31536000),
   entries: c.orNull(c.list(c.text())),
+  direction: c.oneOf('ingress', 'egress'),
+  exact: c.orNull(c.boolean),
   only: c.orNull(c.list(ProtectedRule)),
   dryRun: c.orNull(c.boolean),
 }, ['action']);

@@ -1836,6 +1836,8 @@ export interface ProtectedRule {
   entry: string;
   /** The ID in the review */
   decision?: string;
+  /** In a plan: why the entry allows more than was seen */
+  reason?: string;
   /** RFC 3339 in UTC */
   until?: string;
 }
@@ -1844,7 +1846,7 @@ export interface Protection {
   rules: ProtectedRule[];
 }
 export interface ProtectionRequest {
-  action: 'learn' | 'enforce' | 'off' | 'remove';
+  action: 'learn' | 'enforce' | 'off' | 'add' | 'remove';
   /** Projects, PROJECT/SERVICE, or containers */
   names?: string[];
   /** In place of names */
@@ -1853,8 +1855,12 @@ export interface ProtectionRequest {
   seconds?: number;
   /** With enforce: how much history to use. Default: since learning began */
   sinceSeconds?: number;
-  /** With remove: the entries of the rules */
+  /** With add or remove: the entries of the rules */
   entries?: string[];
+  /** With add. Default: egress */
+  direction?: 'ingress' | 'egress';
+  /** With enforce: learn no patterns of names, no ranges of ports, and no mail to any server */
+  exact?: boolean;
   /** Add no other rules than these, which a dry run has shown */
   only?: ProtectedRule[];
   dryRun?: boolean;
@@ -1866,6 +1872,8 @@ export interface ProtectionChange {
   added: ProtectedRule[];
   removed: ProtectedRule[];
   notes: string[];
+  /** The published ports that are no longer open to everybody, as sentences */
+  closes?: string[];
   behind?: HostsBehind;
 }
 export interface ProtectionLabels {

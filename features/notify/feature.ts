@@ -42,8 +42,8 @@ const CHECK_MS = 60_000;
 const CONFIRM_MS = 15_000;
 
 interface Notifier {
-  /** Queues a notification about an entry of `weir review`. Returns at once, and never throws. */
-  send(entry: { kind: 'new' | 'denied'; id: string; text: string }): void;
+  /** Queues a notification about an entry of `weir review`, or an event. Returns at once, and never throws. */
+  send(entry: { kind: 'new' | 'denied' | 'status'; id: string; text: string }): void;
   /** Logs how long a process of weir did not answer, and queues a notification. Call it when the gap has ended. */
   reportGap(gap: Gap): void;
 }

@@ -21,8 +21,12 @@ test('enforcing names a container on a bridge that gets an address and has not r
     assert.match(await notesAfter(`shop/mq ${address} 7000`), /^shop-mq-1 \(.*5\]?:7000\/tcp\): .*restart/);
   for (const more of [{ startedAt: '2026-03-01T00:00:01.500000001Z' }, { isOnBridge: false }])
     assert.equal(await notesAfter('shop/mq 203.0.113.5 7000', more), '');
-  for (const connection of ['shop/mq mq.test 7000', 'shop/mq 203.0.113.5 53', 'other 203.0.113.5 7000'])
+  for (const connection of ['shop/mq mq.test 7000', 'other 203.0.113.5 7000'])
     assert.equal(await notesAfter(connection), '');
+  assert.equal(
+    await notesAfter('shop/mq 203.0.113.5 53'),
+    'shop/mq: its entry for port 53 lets it look up any name',
+  );
 });
 
 test('enforcing names a published port on a bridge that gets world', async () => {

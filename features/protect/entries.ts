@@ -22,6 +22,7 @@ import {
   PING,
   PRIVATE_RANGES,
   ruleOfTexts,
+  selectsName,
   splitItem,
 } from '../../policy/index.ts';
 
@@ -37,7 +38,28 @@ export const ANY_NAME = ' any-name';
 export const isUnchecked = (entry: string): boolean => entry.endsWith(ANY_NAME);
 export const isPing = (entry: string): boolean => splitItem(entry).protocol === 'icmp';
 export const isInternet = (entry: string): boolean => splitItem(entry).peer === INTERNET;
-export const isDnsEntry = (entry: string): boolean => isPeerName(splitItem(entry).peer);
+/** Whether the peer of an entry is a DNS name, or a pattern of names. */
+export function isDnsEntry(entry: string): boolean {
+  const { peer } = splitItem(entry);
+  return peer === '*' || isPeerName(peer.replaceAll(/\*+/g, 'x'));
+}
+
+/** Whether an entry with a pattern of names or a range of ports allows all that another one does. */
+export function covers(wide: string, entry: string): boolean {
+  const [outer, inner] = [splitItem(wide), splitItem(entry)];
+  if (outer.request !== '' || inner.request !== '' || isPing(entry)) return false;
+  const isName = outer.peer.includes('*') && isPeerName(inner.peer) && selectsName(outer.peer, inner.peer);
+  if (isName && entry.endsWith(':53/udp')) return true;
+  const [first = 0, last = first] = outer.port?.split('-').map(Number) ?? [0, Infinity];
+  const hasPort = first <= Number(inner.port) && Number(inner.port) <= last;
+  return (
+    (isName || outer.peer === inner.peer) && hasPort && [undefined, inner.protocol].includes(outer.protocol)
+  );
+}
+
+/** Whether an entry can cover others: it has a pattern, a range, or no protocol. */
+export const isWide = (entry: string): boolean =>
+  /\*|:\d+-\d+\/\w+$/.test(entry) || !/\/[a-z]+( |$)/.test(entry);
 
 /** Whether a peer, such as `[2001:db8::1]`, is a public address. */
 export function isPublicPeer(peer: string): boolean {

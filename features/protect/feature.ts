@@ -32,6 +32,7 @@ import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
 import { notifySubsystem } from '../notify/feature.ts';
 import { psSubsystem } from '../ps/feature.ts';
 import { lookedUpSubsystem, suggestionsSubsystem } from '../suggest/feature.ts';
+import { NOTHING } from './entries.ts';
 import { gapWarning, requireKept } from './gaps.ts';
 import { containerState, isEverything } from './protection.ts';
 import { Protector } from './protector.ts';
@@ -43,12 +44,14 @@ const ENTRY_FILE = 'review.json';
 const DAY_SECONDS = 86_400;
 const UPDATE_MS = 5_000;
 const RETRY_MS = 5_000;
+const MAX_ANNOUNCED = 10;
 /** The longest wait for an end, because the clock may be set meanwhile. */
 const WAIT_MS = 10_000;
 const PROTECT_EVENTS = {
   learn: 'protect.learn',
   enforce: 'protect.enforce',
   off: 'protect.off',
+  add: 'protect.add',
   remove: 'protect.remove',
 };
 const REVIEW_EVENTS = { allow: 'review.allow', deny: 'review.deny', undo: 'review.undo' };
@@ -148,6 +151,25 @@ async function protectStatus(
     : { state: 'warning', message: warning, details };
 }
 
+/** Says what the end of a timed learning has changed, because no one has seen its plan. */
+function endText({ scopes, added, closes = [] }: api.ProtectionChange): string {
+  const rules = added.flatMap(({ subject, direction, entry }) =>
+    entry === NOTHING ? [] : `${subject} ${direction} ${entry}`,
+  );
+  const listed =
+    rules.length > MAX_ANNOUNCED
+      ? [
+          ...rules.slice(0, MAX_ANNOUNCED),
+          `${rules.length - MAX_ANNOUNCED} more, which \`weir protect\` lists`,
+        ]
+      : rules;
+  return [
+    `the time of learning is over, and ${scopes.map(({ name }) => name).join(', ')} is enforced`,
+    `added: ${listed.join(', ') || 'nothing'}`,
+    ...closes,
+  ].join('; ');
+}
+
 /** Collects the open entries from the flows, saves them, and sends each new one to the webhooks. */
 export const reviewSubsystem = defineSubsystem({
   name: 'review',
@@ -158,6 +180,11 @@ export const reviewSubsystem = defineSubsystem({
     entries.onAdded.add(({ kind, id, client, server, port }) =>
       notifier.send({ kind, id, text: `${client} -> ${server} ${port}`.trim() }),
     );
+    protector.onEnforced.add((change) => {
+      const text = endText(change);
+      log.info(text);
+      notifier.send({ kind: 'status', id: 'protect', text });
+    });
     const run = (): Promise<void> => protector.report().then(() => file.save());
     const inputs = (): unknown[] => [entries.changes.entries, protector.view()];
     const tasks = backgroundTasks(supervisor, [

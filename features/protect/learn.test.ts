@@ -29,7 +29,7 @@ function learned(
     lookups: lookups.map((each) => ({ client: serviceId(WEB), lastSeen: 1, ...each })),
   };
   const view = sketchOf<PolicyView>({ list: () => lines as never });
-  const { result } = countSteps(learn(sketchOf<Seen>(all), view, () => 0));
+  const { result } = countSteps(learn(sketchOf<Seen>(all), view, { sinceOf: () => 0 }));
   return result.lines
     .map(({ direction, entry }) => (direction === 'egress' ? entry : `from ${entry}`))
     .toSorted();
@@ -46,12 +46,50 @@ test('beside a name, the other names that were looked up stay resolvable, but no
   assert.deepEqual(learned(seen, { lookups }), ['a.test:443/tcp', 'b.test:53/udp', 'c.test:53/udp']);
 });
 
-test('only an allowed name makes lookups need entries', () => {
-  const [seen, lookups] = [[to('20.0.0.1')], [{ text: 'b.test' }]];
-  assert.deepEqual(learned(seen, { lookups, known: ['deny a.test:443/tcp'] }), ['20.0.0.1:443/tcp']);
-  assert.deepEqual(learned(seen, { lookups, known: ['allow a.test:443/tcp'] }), [
+test('a service that only looks names up gets these, and not its whole DNS server', () => {
+  const seen = [to('20.0.0.1'), to('10.0.0.53', 53, { protocol: UDP })];
+  assert.deepEqual(learned(seen, { lookups: [{ text: 'b.test' }, { text: 'db' }] }), [
     '20.0.0.1:443/tcp',
     'b.test:53/udp',
+  ]);
+  assert.deepEqual(
+    learned(seen, { lookups: [{ text: 'db' }] }),
+    ['20.0.0.1:443/tcp'],
+    'a sibling that was starting',
+  );
+  // Without the names, or with one that no rule can have, only the server keeps it working.
+  for (const lookups of [[], [{ text: 'a b.test' }]])
+    assert.deepEqual(learned(seen, { lookups }), [
+      '10.0.0.53:53/tcp',
+      '10.0.0.53:53/udp',
+      '20.0.0.1:443/tcp',
+    ]);
+});
+
+test('clients of the LAN open a port only to their range, unless the internet or a hidden client has used it too', () => {
+  const from = (port: number, lan?: string): SeenConnection =>
+    to('world', port, { direction: 'ingress', ...(lan && { lan }) });
+  assert.deepEqual(
+    learned([from(9090, '10.0.0.0/8'), from(9090, 'fc00::/7'), from(80, '10.0.0.0/8'), from(80)]),
+    ['from 10.0.0.0/8:9090/tcp', 'from [fc00::]/7:9090/tcp', 'from world:80/tcp'],
+  );
+});
+
+test('a service that finds mail servers by MX records may send to any, and one with a relay may not', () => {
+  const smtp = (name: string): SeenConnection => to(name, 25, { address: '20.0.0.1' });
+  const lookups = [{ text: 'alice.test', isMail: true }, { text: 'mx.alice.test' }];
+  assert.deepEqual(learned([smtp('mx.alice.test'), toName('api.test')], { lookups }), [
+    '*:25/tcp',
+    'api.test:443/tcp',
+  ]);
+  assert.deepEqual(learned([smtp('relay.test')], { lookups: [{ text: 'relay.test' }] }), [
+    'relay.test:25/tcp',
+  ]);
+  assert.deepEqual(learned([], { lookups }), []);
+  assert.deepEqual(learned([toName('api.test')], { lookups }), [
+    'alice.test:53/udp',
+    'api.test:443/tcp',
+    'mx.alice.test:53/udp',
   ]);
 });
 

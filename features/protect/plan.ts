@@ -5,23 +5,24 @@
 import { type api, type Steps, UserError } from '../../base/core/index.ts';
 import { networkLabel } from '../../base/identity/index.ts';
 import { type Named, namedBy } from '../../observe/index.ts';
-import { splitItem } from '../../policy/index.ts';
 import { type Seen, serviceId } from '../suggest/index.ts';
+import { planAddition } from './add.ts';
+import { additions } from './additions.ts';
 import { bridgeNotes } from './bridge-notes.ts';
-import { INTERNET, isDnsEntry, isInternet, NOTHING } from './entries.ts';
+import { closingPorts } from './closing-ports.ts';
+import { isDnsEntry } from './entries.ts';
 import { gapNotes, listedSelector } from './gaps.ts';
 import { learn } from './learn.ts';
 import type { PolicyView } from './policy-view.ts';
 import {
-  DIRECTIONS,
   findScope,
   groupBy,
   includes,
   isEverything,
   isPassing,
   isProtectable,
+  type Known,
   type Line,
-  lineKey,
   lineView,
   type Member,
   projectSelector,
@@ -31,6 +32,7 @@ import {
   selectorKey,
   selectorName,
 } from './protection.ts';
+import { withRanges } from './widen.ts';
 
 /** What all hosts know. */
 export interface Facts {
@@ -50,11 +52,10 @@ export interface Plan {
   protection: Protection;
   scopes?: (Scope & { watchedSeconds?: number })[];
   notes?: string[];
-}
-
-/** A container that runs, or that has run while it was learning. */
-interface Known extends Member {
-  selector: Selector;
+  /** The published ports that the plan closes. */
+  closes?: string[];
+  /** The lines that it leaves out, because the user has confirmed a plan without them. */
+  late?: Line[];
 }
 
 export const timeText = (ms: number): string => new Date(ms).toISOString();
@@ -67,6 +68,19 @@ export function* planChange(view: PolicyView, request: api.ProtectionRequest, fa
   const since = timeText(facts.now);
   if (request.action === 'off') return turnOff(protection, named, since);
   if (request.action === 'remove') return removeEntries(protection, named, request.entries ?? []);
+  if (request.action === 'add') {
+    const { lines, scopes } = planAddition(view, { named, known, since }, request);
+    const after = {
+      scopes: distinct([...protection.scopes, ...scopes]),
+      lines: [...protection.lines, ...lines],
+    };
+    return {
+      scopes: distinct(scopes),
+      protection: after,
+      closes: closing(view, after, known, facts),
+      notes: gapNotes(facts.listed, named),
+    };
+  }
   const targets = listTargets(protection, named, known);
   const others = findScope(protection.scopes, {}) === undefined && request.all === true;
   const plan: Plan =
@@ -79,6 +93,7 @@ export function* planChange(view: PolicyView, request: api.ProtectionRequest, fa
   ];
   const notes = [...(plan.notes ?? []), ...gapNotes(facts.listed, named)];
   return {
+    ...plan,
     scopes,
     notes,
     protection: { ...plan.protection, scopes: distinct([...protection.scopes, ...scopes]) },
@@ -199,9 +214,10 @@ function firstSeen(selector: Selector, entries: Facts['entries']): number {
 function* enforce(
   view: PolicyView,
   { targets, known }: { targets: readonly Selector[]; known: readonly Known[] },
-  { sinceSeconds, only }: Partial<api.ProtectionRequest>,
-  { now, seen, pings, listed, entries }: Facts,
+  { sinceSeconds, only, exact, isUnattended }: Partial<api.ProtectionRequest> & { isUnattended?: true },
+  facts: Facts,
 ): Steps<Plan> {
+  const { now, seen, pings, listed, entries } = facts;
   const { scopes: former, lines } = view.protection;
   const starts = new Map<Scope | undefined, number>();
   const scopes = targets.flatMap((selector) => {
@@ -218,24 +234,40 @@ function* enforce(
   });
   const all = distinct<Scope>([...former, ...scopes]);
   const sinceOf = (selector: Selector): number => starts.get(findScope(all, selector)) ?? Infinity;
-  const learned = yield* learn(seen, view, sinceOf);
+  const learned = yield* learn(seen, view, { sinceOf, isExact: exact });
+  const wanted = [...(exact === true ? learned.lines : withRanges(learned.lines, listed)), ...pings];
   const shown = only && new Set(only.map(ruleText));
-  const wanted = [...learned.lines, ...pings].filter((line) => shown?.has(ruleText(lineView(line))) ?? true);
   const added = additions(
     view,
     wanted,
     known.filter(({ selector }) => sinceOf(selector) < Infinity),
+    {
+      isUnattended,
+      isShown: (line) => shown?.has(ruleText(lineView(line))) ?? true,
+    },
   );
+  const protection = { scopes: all, lines: [...lines, ...added.lines] };
   return {
     scopes,
+    protection,
+    late: added.late,
+    closes: closing(view, protection, known, facts),
     notes: [
       ...added.notes,
       ...learned.notes,
       ...(added.lines.some(isChecked) ? [NAME_NOTE] : []),
       ...bridgeNotes(listed, added.lines, former),
     ],
-    protection: { scopes: all, lines: [...lines, ...added.lines] },
   };
+}
+
+function closing(view: PolicyView, after: Protection, known: readonly Known[], { listed }: Facts): string[] {
+  const byName = new Map(known.map((each) => [each.name, each]));
+  return closingPorts(
+    listed,
+    [view.protection, after],
+    ({ name }) => byName.has(name) && !view.hasOwnRules(byName.get(name)!, 'ingress'),
+  );
 }
 
 const NAME_NOTE =
@@ -244,54 +276,6 @@ const isChecked = ({ entry }: Line): boolean => isDnsEntry(entry) && /:(80|443)\
 
 const ruleText = ({ subject, direction, entry }: api.ProtectedRule): string =>
   `${subject} ${direction} ${entry}`;
-
-/** Returns the lines for these containers that are neither decided already nor the matter of other rules. */
-function additions(
-  view: PolicyView,
-  wanted: readonly Line[],
-  known: readonly Known[],
-): { lines: Line[]; notes: string[] } {
-  const [lines, notes] = [[] as Line[], [] as string[]];
-  const byService = groupBy(new Map(wanted.map((line) => [lineKey(line), line])).values(), ({ selector }) =>
-    selectorKey(selector),
-  );
-  for (const [key, replicas] of groupBy(known, ({ selector }) => selectorKey(selector)))
-    for (const direction of DIRECTIONS) {
-      const { selector } = replicas[0]!;
-      if (replicas.every((each) => view.hasOwnRules(each, direction))) {
-        notes.push(`${selectorName(selector)}: its ${direction} is left to its label or imported rule`);
-        continue;
-      }
-      const decided = new Set(view.list(selector, direction).map(({ entry }) => entry));
-      const denied = new Set(
-        view
-          .list(selector, direction)
-          .flatMap(({ action, entry }) => (action === 'deny' ? splitItem(entry).peer : [])),
-      );
-      const isOpen = ({ entry }: Line): boolean =>
-        !decided.has(entry) &&
-        !(isInternet(entry) && decided.has(INTERNET)) &&
-        // A connection counts for all names at its address, so a denied name would return with the port of another one.
-        !denied.has(isDnsEntry(entry) ? splitItem(entry).peer : entry.replace(/:53\/udp$/, ''));
-      const seen = (byService.get(key) ?? []).filter((line) => line.direction === direction && isOpen(line));
-      // A scanner finds a published port within minutes, so learning again must not leave it open.
-      const wasEnforced = view
-        .list(selector, direction)
-        .some(({ decision, entry }) => decision === undefined || entry === NOTHING);
-      const isExposing = ({ entry }: Line): boolean =>
-        wasEnforced && direction === 'ingress' && splitItem(entry).peer === 'world';
-      const added = seen.filter((line) => !isExposing(line));
-      notes.push(
-        ...seen
-          .filter(isExposing)
-          .map(({ entry }) => `${selectorName(selector)}: only \`weir review\` adds ${entry} to its ingress`),
-      );
-      lines.push(...added);
-      if (added.length === 0 && !wasEnforced)
-        lines.push({ selector, direction, action: 'allow', entry: NOTHING });
-    }
-  return { lines, notes };
-}
 
 function turnOff(protection: Protection, named: readonly Selector[], since: string): Plan {
   const isNamed = ({ selector }: Scope | Line): boolean => named.some((outer) => includes(outer, selector));
@@ -344,7 +328,12 @@ export function* planExpiry(view: PolicyView, facts: Facts, time = facts.now): S
   const targets = view.protection.scopes
     .filter((scope) => isDue(scope, time))
     .map(({ selector }) => selector);
-  const plan = yield* enforce(view, { targets, known: knownContainers(view.protection, facts) }, {}, facts);
+  const plan = yield* enforce(
+    view,
+    { targets, known: knownContainers(view.protection, facts) },
+    { isUnattended: true },
+    facts,
+  );
   const lines = plan.protection.lines.filter(
     (line) => !isDue(line, line.action === 'deny' ? facts.now : time),
   );

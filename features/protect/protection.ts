@@ -32,6 +32,11 @@ export interface Member {
   labels: readonly string[];
 }
 
+/** A container that runs, or that has run while it was learning. */
+export interface Known extends Member {
+  selector: Selector;
+}
+
 export const DIRECTIONS: readonly Direction[] = ['ingress', 'egress'];
 const PROJECT_KEYS = [PROJECT_LABEL, STACK_LABEL];
 const NAME_KEYS = [...PROJECT_KEYS, ...SERVICE_LABELS, NAME_LABEL];

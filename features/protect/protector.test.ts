@@ -268,6 +268,7 @@ test('a service on a bridge gets a note, and a warning until it is taken out of 
     project: 'shop',
     service: 'old',
     bypasses,
+    ports: [] as api.ContainerPort[],
     ingress: open,
     egress: open,
   } as api.ListedContainer);

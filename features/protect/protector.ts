@@ -3,7 +3,7 @@
  * writes that as one revision of the policy. The plan is computed again if another host has changed the policy meanwhile.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type api, describeError, HostError, inTurns, isSameJson } from '../../base/core/index.ts';
+import { type api, describeError, HostError, inTurns, isSameJson, Listeners } from '../../base/core/index.ts';
 import type { Questions } from '../../cluster/index.ts';
 import type { PolicyRepository } from '../../network/index.ts';
 import { namedBy } from '../../observe/index.ts';
@@ -16,6 +16,7 @@ import {
   findScope,
   includes,
   type Line,
+  lineKey,
   lineView,
   listKey,
   type Member,
@@ -68,6 +69,8 @@ interface Reports extends Report {
 export class Protector {
   readonly entries: OpenEntries;
   readonly withdrawal: Withdrawal;
+  /** Called when this host has ended a timed learning, with what that has changed. */
+  readonly onEnforced = new Listeners<[change: api.ProtectionChange]>();
   readonly #sources: ProtectorSources;
   readonly #views = new WeakMap<readonly Rule[], PolicyView>();
   readonly #planned = new WeakMap<Protection, { before: readonly Rule[]; after: Rule[] }>();
@@ -128,7 +131,13 @@ export class Protector {
         ? await this.#sources.collectSeen(this.#sources.historySeconds)
         : NOTHING_SEEN;
     const facts = { ...this.#facts(reports, seen), listed };
-    const result = await this.#apply((view) => inTurns(planChange(view, request, facts)), request.dryRun);
+    let late: OpenEntry[] = [];
+    const result = await this.#apply(async (view) => {
+      const plan = await inTurns(planChange(view, request, facts));
+      late = entriesFor(view, plan.late ?? [], reports.entries);
+      return plan;
+    }, request.dryRun);
+    if (request.dryRun !== true) this.entries.reopen(late);
     const absent = reports.unavailable.map(
       ({ node }) => `host ${node} does not answer, so its containers and connections are not included`,
     );
@@ -179,9 +188,12 @@ export class Protector {
       });
       const facts = {
         ...this.#facts(seen ? await this.#reports() : { entries: [], members: [] }, seen),
+        listed: seen ? await this.#sources.listContainers().catch(() => []) : [],
         now,
       };
-      return { ...(await this.#apply((view) => inTurns(planExpiry(view, facts)))), notes };
+      const change = await this.#apply((view) => inTurns(planExpiry(view, facts)));
+      if (change.scopes.length > 0) this.onEnforced.emit(change);
+      return { ...change, notes };
     } catch (error) {
       await this.withdrawal.withdraw(now);
       throw error;
@@ -295,7 +307,7 @@ export class Protector {
 
 function describe(
   before: PolicyView,
-  { protection, scopes = [], notes = [] }: Plan,
+  { protection, scopes = [], notes = [], closes = [] }: Plan,
 ): Omit<api.ProtectionChange, 'revision'> {
   const text = (line: Line): string => `${listKey(line)} ${lineText(line)}`;
   const lacking = ({ lines }: Protection, others: Protection): api.ProtectedRule[] => {
@@ -303,7 +315,16 @@ function describe(
     return lines.filter((line) => !present.has(text(line))).map(lineView);
   };
   const [added, removed] = [lacking(protection, before.protection), lacking(before.protection, protection)];
-  return { scopes: scopes.map(scopeView), added, removed, notes };
+  return { scopes: scopes.map(scopeView), added, removed, notes, ...(closes.length > 0 && { closes }) };
+}
+
+/** Returns the new entries of the review that these lines would allow. */
+function entriesFor(view: PolicyView, lines: readonly Line[], entries: readonly OpenEntry[]): OpenEntry[] {
+  const keys = new Set(lines.map(lineKey));
+  if (keys.size === 0) return [];
+  return entries.filter(
+    (entry) => entry.kind === 'new' && findChoices(view, entry).allow.some((line) => keys.has(lineKey(line))),
+  );
 }
 
 async function rejectAfter(ms: number): Promise<never> {

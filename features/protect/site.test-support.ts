@@ -17,6 +17,8 @@ import type { Member } from './protection.ts';
 import { Protector } from './protector.ts';
 
 const context = { mode: 'default', groupOf: (network: string) => network.length } as const;
+const lanOf = ({ ip }: api.FlowPeer): { lan?: string } =>
+  ip.startsWith('10.88.') ? { lan: '10.0.0.0/8' } : {};
 const nothing = (): void => {};
 
 /** An end is `PROJECT/SERVICE`, a container, an address or a DNS name. Names below `.lan` have a private address. */
@@ -194,14 +196,14 @@ export class Site {
     this.protector.entries.addFlow(flow as Partial<FlowKind> as FlowKind, occurrence);
     if (result.verdict === 'denied') return false;
     this.#record(source, destination, { direction: 'egress', port, peer: to.includes(':') ? `[${to}]` : to });
-    this.#record(destination, source, { direction: 'ingress', port, peer: 'world' });
+    this.#record(destination, source, { direction: 'ingress', port, peer: 'world', ...lanOf(source) });
     return true;
   }
 
   #record(
     own: api.FlowPeer,
     peer: api.FlowPeer,
-    fields: Pick<SeenConnection, 'direction' | 'port' | 'peer'>,
+    fields: Pick<SeenConnection, 'direction' | 'port' | 'peer' | 'lan'>,
   ): void {
     if (own.containerName === undefined) return;
     this.seen.push({
@@ -251,3 +253,16 @@ export async function enforcedSite(
 
 export const manyServers = (client: string, count: number): string[] =>
   Array.from({ length: count }, (_, at) => `${client} 203.0.113.${at} ${6_000 + at}`);
+
+/** Lists a service with published ports, written as in `8080:80` or `21000-21010`. */
+export function publish(site: Site, id: string, ...texts: string[]): void {
+  const [project = '', service = ''] = id.split('/');
+  const ports = texts.flatMap((text) => {
+    const [first = 0, last = first] = text.replace(/:.*/, '').split('-').map(Number);
+    return Array.from({ length: last - first + 1 }, (_, at) => first + at).map((hostPort) => ({
+      ...{ address: '0.0.0.0', hostPort, port: Number(text.split(':')[1] ?? hostPort), protocol: 'TCP' },
+    }));
+  });
+  const listed = { name: `${project}-${service}-1`, project, service, bypasses: [], ports };
+  site.listed.push(listed as object as api.ListedContainer);
+}

@@ -28,7 +28,7 @@ import {
   splitItem,
   withListedNames,
 } from '../../policy/index.ts';
-import { INTERNET, isDnsEntry, isInternet, isPing, isUnchecked, toItems } from './entries.ts';
+import { covers, INTERNET, isDnsEntry, isInternet, isPing, isUnchecked, isWide, toItems } from './entries.ts';
 import {
   DIRECTIONS,
   findScope,
@@ -162,7 +162,10 @@ export function activeEntries(
     ...having('extend'),
   ];
   // Default deny does the work of a denial, and unlike a deny rule, it leaves room for a narrower allow.
-  if (isEnforced && !allowed.some(isInternet)) return { allowed, denied: [] };
+  if (isEnforced && !allowed.some(isInternet)) {
+    const wide = allowed.filter(isWide);
+    return { allowed, denied: having('deny').filter((entry) => wide.some((each) => covers(each, entry))) };
+  }
   // Beside an allowed private range, a denied `world` is the rest of it.
   const hasRange = allowed.some((entry) => parseItem(splitItem(entry).peer).cidr !== undefined);
   return {

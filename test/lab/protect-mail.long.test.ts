@@ -7,6 +7,7 @@ import { openServer } from '../../base/kernel/index.ts';
 import { peer } from '../support/peers.ts';
 import { callApi } from './api.ts';
 import { allAdmitted } from './bridge-lab.ts';
+import { isDropped } from './denials.ts';
 import { LabHost } from './host.ts';
 import { eventually, lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
@@ -19,9 +20,11 @@ const SERVERS = { bind: ROUTER, unbound: '192.168.83.3', dnsmasq: '192.168.83.4'
 const RECORDS = [
   `ns A ${ROUTER}`,
   'alice MX 10 mx.alice',
-  'mx.alice A 203.0.113.25',
+  'mx.alice A 11.0.0.1',
   'bob MX 10 mx.hoster',
-  'mx.hoster A 203.0.113.26',
+  'mx.hoster A 11.0.0.2',
+  'carol MX 10 in.provider',
+  'in.provider A 11.0.0.25',
 ];
 const POSTFIX = `
   postconf -F '*/*/chroot=n'
@@ -57,7 +60,7 @@ const { test } = lab(
   },
   async (host) => {
     const outside = await lan.neighbour('sites', ...Object.values(SERVERS).map((address) => `${address}/24`));
-    await outside.run(['ip', 'route', 'add', 'local', '203.0.113.0/24', 'dev', 'lo']);
+    await outside.run(['ip', 'route', 'add', 'local', '11.0.0.0/24', 'dev', 'lo']);
     await startDnsServers(outside, SERVERS, { example: RECORDS });
     const server = createServer(receive).listen({
       fd: inside(outside, () => openServer('0.0.0.0', 25, 'TCP')),
@@ -111,7 +114,7 @@ test('a mail to a denied domain waits, and is delivered after the allow', async 
   await eventually(async () =>
     assert.match([...(await openEntries(host)).keys()].join(), /mx\.alice\.example 25/),
   );
-  await host.weir('protect', 'shop', '--enforce', '--yes');
+  await host.weir('protect', 'shop', '--enforce', '--exact', '--yes');
 
   await send(host, 'b@bob.example');
   const log = (): Promise<string> => host.docker('logs', MAIL);
@@ -129,4 +132,16 @@ test('a mail to a denied domain waits, and is delivered after the allow', async 
   };
   await until('the second mail has arrived', allowNext, 120_000);
   assert.doesNotMatch(await log(), /status=bounced/);
+});
+
+test('a mail server learns that it may send to any domain, but on no other port', async (host) => {
+  await host.weir('protect', 'shop', '--off', '--yes');
+  assert.match(
+    await host.weir('protect', 'shop', '--enforce', '--yes'),
+    /egress +\*:25\/tcp \(wider: .*\)\nshop: enforce/,
+  );
+  await send(host, 'c@carol.example');
+  await until('the mail has arrived', async () => delivered.includes('c@carol.example'));
+  assert.doesNotMatch(await host.docker('logs', MAIL), /to=<c@carol\.example>.* status=deferred/);
+  assert.ok(await isDropped(host, MAIL, '11.0.0.25', 443));
 });

@@ -53,7 +53,7 @@ const leaks: string[] = [];
 function addressesOf(name: string): string[] {
   if (name.includes('denied') || !name.includes('.')) leaks.push(`a query for ${name}`);
   const number = 1 + (answers++ % 0xfe00);
-  return [name.endsWith('.cdn.example') ? CDN : `11.0.${number >> 8}.${number & 0xff}`];
+  return [name.endsWith('-cdn.example') ? CDN : `11.0.${number >> 8}.${number & 0xff}`];
 }
 
 const { test } = lab(
@@ -227,13 +227,13 @@ test('beside a crawler, and while another project with many names is enforced', 
     await host.weir('protect', 'noisy', '--yes');
     await allAdmitted(host);
     for (const service of services) {
-      const names = Array.from({ length: 45 }, (_, at) => `${service}-${at}.cdn.example`);
+      const names = Array.from({ length: 45 }, (_, at) => `${service}-${at}-cdn.example`);
       await visitNames(await placeOf(host, service), names, GIT);
     }
     await crawl(await placeOf(host, 'part0'), sized(2_000, 20_000), 'crawled.example');
-    assert.match(await host.weir('protect', 'noisy', '--enforce', '--yes'), /part1-44\.cdn\.example/);
+    assert.match(await host.weir('protect', 'noisy', '--enforce', '--yes'), /part1-44-cdn\.example/);
     const last = await placeOf(host, services.at(-1)!);
-    await touch(last, await lookUp(last, `${services.at(-1)}-44.cdn.example`), GIT);
+    await touch(last, await lookUp(last, `${services.at(-1)}-44-cdn.example`), GIT);
   }));
 
 test('during commands that change rules and lists', (host, context) =>

@@ -65,6 +65,9 @@ function scopeText({ name, state, watchedSeconds = 0 }: api.ProtectedScope): str
   return `${name === '*' ? 'New projects' : name}: watched for ${durationText(watchedSeconds)}.`;
 }
 
+const widerNote = ({ subject, entry, reason }: api.ProtectedRule): string[] =>
+  reason === undefined ? [] : [`${subject}: ${entry} is wider than what was seen: ${reason}`];
+
 async function proposePlan(request: api.ProtectionRequest, verb: string): Promise<Proposal> {
   const plan = await actions.plan(request);
   return {
@@ -76,7 +79,9 @@ async function proposePlan(request: api.ProtectionRequest, verb: string): Promis
           <p>What was seen stays allowed. Everything else is denied, and appears in the review.</p>
         )}
         <p class="muted">{plan.scopes.map(scopeText).join(' ')}</p>
-        <Notes texts={plan.notes} />
+        {plan.closes && <h3>Published ports that will stop working for other clients</h3>}
+        {plan.closes && <Notes texts={plan.closes} />}
+        <Notes texts={[...plan.added.flatMap(widerNote), ...plan.notes]} />
         {plan.added.length > 0 && <h3>Adds</h3>}
         <ProtectedRules rules={plan.added} />
         {plan.removed.length > 0 && <h3>Removes</h3>}

@@ -23,6 +23,9 @@ interface Options extends OutputOptions {
   all?: true;
   enforce?: true;
   off?: true;
+  add?: string[];
+  ingress?: true;
+  exact?: true;
   remove?: string[];
   for?: number;
   since?: number;
@@ -33,18 +36,24 @@ interface Options extends OutputOptions {
 }
 
 const MAX_DAYS = 30;
-const MODES = ['enforce', 'off', 'remove', 'for', 'list', 'export'];
+const MODES = ['enforce', 'off', 'add', 'remove', 'for', 'list', 'export'];
+
+const NEEDS = Object.entries({ since: 'enforce', exact: 'enforce', ingress: 'add' });
 
 function toRequest(names: string[], options: Options): api.ProtectionRequest {
-  const { all = false, enforce, off, remove: entries, for: seconds, since } = options;
+  const { all = false, add, enforce, exact, ingress, off, remove: entries, for: seconds, since } = options;
   if (all === names.length > 0)
     throw usage(
       'name projects or containers, or pass --all',
       'write one of the two, as in weir protect shop',
     );
-  if (since !== undefined && !enforce) throw usage('--since needs --enforce');
+  for (const [flag, needed] of NEEDS)
+    if (flag in options && !(needed in options)) throw usage(`--${flag} needs --${needed}`);
   const targets = all ? { all } : { names };
-  if (enforce) return { action: 'enforce', ...targets, ...(since && { sinceSeconds: since }) };
+  if (enforce)
+    return { action: 'enforce', ...targets, ...(since && { sinceSeconds: since }), ...(exact && { exact }) };
+  if (add !== undefined)
+    return { action: 'add', ...targets, entries: add, direction: ingress ? 'ingress' : 'egress' };
   if (entries !== undefined) return { action: 'remove', ...targets, entries };
   return { action: off ? 'off' : 'learn', ...targets, ...(seconds && { seconds }) };
 }
@@ -106,16 +115,19 @@ async function exportRules(io: Io, client: Client, name: string[], options: Opti
 
 async function protect(io: Io, client: Client, names: string[], options: Options): Promise<void> {
   if (options.export !== undefined) return exportRules(io, client, names, options);
-  const isBare = names.length === 0 && !['all', 'since', ...MODES].some((key) => key in options);
+  const isBare = names.length === 0 && !['all', ...NEEDS.flat(), ...MODES].some((key) => key in options);
   if (options.list || isBare)
     return show(io, options, await client.call('getProtection', { query: { name: names } }), protectionText);
   const request = toRequest(names, options);
-  // Only learning turns the rules on. Nothing has been seen on the bridges before, so --enforce would deny everything.
-  const onBridges = request.action === 'learn' ? await includeBridges(io, client, names, options) : [];
+  // --enforce does not turn the rules on: nothing has been seen on the bridges before, so it would deny everything.
+  const onBridges =
+    request.action === 'learn' || (request.action === 'add' && names.length > 0)
+      ? await includeBridges(io, client, names, options)
+      : [];
   if (!options.dryRun || onBridges.length === 0) return change(io, client, request, options);
   // The agent can plan for containers on bridges only once the rules are on.
   const { revision } = await client.call('getPolicy', { query: {} });
-  const notes = [`then ${names.join(', ')} would learn`];
+  const notes = [`then ${names.join(', ')} would ${request.action === 'add' ? 'get the entries' : 'learn'}`];
   return show(
     io,
     options,
@@ -140,6 +152,10 @@ export function addProtect(program: Command, context: Context): void {
       'with --enforce: add what was seen in this time, such as 7d; default: since learning began',
       sinceSeconds,
     )
+    .option(
+      '--exact',
+      'with --enforce: learn no patterns of names, no ranges of ports, and no mail to any server',
+    )
     .addOption(
       mode(
         '--for <time>',
@@ -147,6 +163,13 @@ export function addProtect(program: Command, context: Context): void {
       ).argParser(forSeconds(MAX_DAYS)),
     )
     .addOption(mode('--off', 'end the protection, and delete its rules'))
+    .addOption(
+      mode(
+        '--add <entry>',
+        'allow connections to a peer, such as *.example.com:443 or internet; can be repeated',
+      ).argParser(collect),
+    )
+    .option('--ingress', 'with --add: allow connections from that peer instead')
     .addOption(mode('--remove <entry>', 'remove an entry from the rules; can be repeated').argParser(collect))
     .addOption(mode('--list', 'show the states and rules; the default without names'))
     .addOption(

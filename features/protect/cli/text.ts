@@ -10,10 +10,11 @@ export function distanceText(time: string): string {
 
 const scopeName = ({ name }: api.ProtectedScope): string => (name === '*' ? '(new projects)' : name);
 
-function entryText({ action, entry, decision, until }: api.ProtectedRule): string {
+function entryText({ action, entry, decision, until, reason }: api.ProtectedRule): string {
   const remarks = [
     ...(action === 'extend' ? ['beside its own rules'] : []),
     ...(decision === undefined ? [] : [decision]),
+    ...(reason === undefined ? [] : [`wider: ${reason}`]),
     ...(until === undefined ? [] : [`for ${distanceText(until)}`]),
   ];
   const start = { allow: '', extend: '', deny: 'deny ', ignore: 'ignore ' }[action];
@@ -55,11 +56,14 @@ const section = (title: string, rules: readonly api.ProtectedRule[]): string =>
   rules.length === 0 ? '' : `${title}:\n${rulesText(rules)}`;
 
 function stepText(scope: api.ProtectedScope): string {
-  const { state, until, watchedSeconds = 0 } = scope;
+  const { state, until, watchedSeconds } = scope;
   const learn = until === undefined ? 'learn' : `allow and learn for ${distanceText(until)}, then enforce`;
   const steps = {
     learning: learn,
-    enforced: `enforce, after watching for ${durationText(watchedSeconds) || '0s'}`,
+    enforced:
+      watchedSeconds === undefined
+        ? 'enforce'
+        : `enforce, after watching for ${durationText(watchedSeconds) || '0s'}`,
     off: 'end the protection',
   };
   return `${printable(scopeName(scope))}: ${steps[state]}\n`;
@@ -70,8 +74,10 @@ export function isEmptyChange({ scopes, added, removed }: api.ProtectionChange):
 }
 
 export function changeText(change: api.ProtectionChange): string {
-  const { scopes, added, removed, notes } = change;
+  const { scopes, added, removed, notes, closes = [] } = change;
   return [
+    closes.length > 0 ? 'Published ports that will stop working for other clients:\n' : '',
+    ...closes.map((text) => `  ${printable(text)}\n`),
     section('Add', added),
     section('Remove', removed),
     ...scopes.map(stepText),

@@ -27,7 +27,16 @@ import {
   type TraceQuery,
 } from '../../../policy/index.ts';
 import { exactPeer } from '../../suggest/index.ts';
-import { ALL_LOOKUPS, ANY_NAME, INTERNET, isDnsEntry, isUnchecked, NOTHING } from '../entries.ts';
+import {
+  ALL_LOOKUPS,
+  ANY_NAME,
+  covers,
+  INTERNET,
+  isDnsEntry,
+  isUnchecked,
+  isWide,
+  NOTHING,
+} from '../entries.ts';
 import { labelsWithName, type PolicyView } from '../policy-view.ts';
 import {
   containerState,
@@ -173,7 +182,16 @@ export function newcomerLines(view: PolicyView, member: Member): Line[] {
 }
 
 function isListed(view: PolicyView, { selector, direction, entry }: Side): boolean {
-  return view.list(selector, direction).some((line) => line.entry === entry);
+  return view
+    .list(selector, direction)
+    .some(
+      (line) =>
+        line.entry === entry ||
+        (line.action === 'allow' &&
+          line.until === undefined &&
+          isWide(line.entry) &&
+          covers(line.entry, entry)),
+    );
 }
 
 /** Whether a sighting still waits for a decision under these rules. */

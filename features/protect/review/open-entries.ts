@@ -66,6 +66,12 @@ export class OpenEntries {
     for (const entry of entries) this.#insert(entry);
   }
 
+  /** Turns connections that have passed while learning, but have got no rule, into denials. They would be forgotten. */
+  reopen(entries: readonly OpenEntry[]): void {
+    const view = this.#currentView();
+    for (const entry of entries) this.#find(view, { ...entry, kind: 'denied' }, entry.lastSeen);
+  }
+
   addFlow(flow: FlowKind, occurrence: Occurrence): void {
     const kind = sightingKind(flow);
     if (kind === undefined) return;

@@ -1,0 +1,161 @@
+/**
+ * Plans `weir protect NAME --add ENTRY`: a lasting entry that nothing has to learn. If the entry names a container that is
+ * protected too, that one gets the other half of the rule.
+ */
+import { type api, UserError } from '../../base/core/index.ts';
+import { namedBy } from '../../observe/index.ts';
+import { type Direction, parseItem, PROJECT_LABEL, splitItem, splitItems } from '../../policy/index.ts';
+import { exactPeer } from '../suggest/index.ts';
+import { ALL_LOOKUPS, isInternet, NOTHING, toItems } from './entries.ts';
+import type { PolicyView } from './policy-view.ts';
+import {
+  findScope,
+  includes,
+  isEverything,
+  type Known,
+  type Line,
+  lineKey,
+  projectSelector,
+  type Scope,
+  type Selector,
+  selectorName,
+} from './protection.ts';
+
+const OTHER_END: Record<Direction, Direction> = { egress: 'ingress', ingress: 'egress' };
+
+/**
+ * @error PROTECT_ENTRY_REFUSED `weir protect --add` cannot add this entry, and has changed nothing. The message says why, and
+ * what to write instead.
+ */
+function refusal(entry: string, reason: string, hint: string): UserError {
+  return new UserError('PROTECT_ENTRY_REFUSED', `entry ${JSON.stringify(entry)}: ${reason}`, { hint });
+}
+
+/** Throws UserError PROTECT_ENTRY_REFUSED unless the entry can stand in a list. */
+function check(entry: string, direction: Direction): void {
+  try {
+    toItems([entry], direction, 'allow');
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error;
+    throw refusal(entry, error.message, error.hint ?? 'write it as in api.example.com:443');
+  }
+  if (entry === NOTHING || entry.startsWith('@') || splitItem(entry).request !== '' || /[#\s]/.test(entry))
+    throw refusal(
+      entry,
+      'is not a peer with a port',
+      'write it as in api.example.com:443; presets and requests need a label',
+    );
+}
+
+/** Returns the containers that an entry's peer names; undefined if it names none by its name. */
+function containersNamed(entry: string, own: Known, known: readonly Known[]): Known[] | undefined {
+  const { peer } = splitItem(entry);
+  if (isInternet(entry) || peer.includes('=') || parseItem(peer).endpoints === undefined) return undefined;
+  const [name, project = own.selector[PROJECT_LABEL]] = peer.split('@');
+  const inProject = known.filter(({ selector }) => selectorName(selector) === `${project}/${name}`);
+  const found = inProject.length > 0 ? inProject : known.filter((each) => each.name === peer);
+  if (found.length > 0) return found;
+  throw refusal(
+    entry,
+    'no such service or container runs',
+    'write SERVICE, SERVICE@PROJECT or the name of a container',
+  );
+}
+
+function linesFor(
+  view: PolicyView,
+  own: Known,
+  { entry, direction }: Pick<Line, 'entry' | 'direction'>,
+  known: readonly Known[],
+): Line[] {
+  const allow = ({ selector }: Known, side: Direction, text: string): Line => ({
+    selector,
+    direction: side,
+    action: 'allow',
+    entry: text,
+  });
+  if (view.hasOwnRules(own, direction))
+    throw refusal(
+      entry,
+      `a label or an imported rule decides the ${direction} of ${selectorName(own.selector)}`,
+      'add the entry there',
+    );
+  const others = containersNamed(entry, own, known);
+  // The addresses of the internet are of no use without their names.
+  if (others === undefined)
+    return [entry, ...(isInternet(entry) && direction === 'egress' ? [ALL_LOOKUPS] : [])].map((text) =>
+      allow(own, direction, text),
+    );
+  const withPeer = (peer: Known, of: Known): string =>
+    exactPeer(namedBy(peer.name, peer.labels), namedBy(of.name, of.labels)) +
+    entry.slice(splitItem(entry).peer.length);
+  const isManaged = (other: Known): boolean =>
+    (findScope(view.protection.scopes, other.selector)?.state ?? 'off') !== 'off' &&
+    !view.hasOwnRules(other, OTHER_END[direction]);
+  return others.flatMap((other) => [
+    allow(own, direction, withPeer(other, own)),
+    ...(isManaged(other) ? [allow(other, OTHER_END[direction], withPeer(own, other))] : []),
+  ]);
+}
+
+/** Returns what a container keeps when entries restrict it without any learning: its other direction, and its project. */
+function keptLines({ selector }: Known, direction: Direction): Line[] {
+  const project = projectSelector(selector) === selector ? [] : Object.entries(projectSelector(selector));
+  return [
+    {
+      selector,
+      direction: OTHER_END[direction],
+      action: 'allow',
+      entry: 'all',
+      reason: 'it has not learned',
+    },
+    ...project.map(([key, value]): Line => ({
+      selector,
+      direction,
+      action: 'allow',
+      entry: `${key.replace('container:', '')}=${value}`,
+      reason: 'its own project',
+    })),
+  ];
+}
+
+/** Returns the new lines, and the scopes of the containers that were not protected. Throws UserError PROTECT_ENTRY_REFUSED. */
+export function planAddition(
+  view: PolicyView,
+  { named, known, since }: { named: readonly Selector[]; known: readonly Known[]; since: string },
+  { entries = [], direction = 'egress' }: api.ProtectionRequest,
+): { lines: Line[]; scopes: Scope[] } {
+  const { scopes: former, lines: present } = view.protection;
+  if (named.some(isEverything))
+    throw refusal(entries.join(), 'cannot be added to all containers', 'name the projects or services');
+  const texts = entries.flatMap(splitItems);
+  for (const entry of texts) check(entry, direction);
+  const targets = known.filter(({ selector }) => named.some((outer) => includes(outer, selector)));
+  if (texts.length === 0 || targets.length === 0)
+    throw refusal(
+      texts.join(),
+      texts.length === 0 ? 'is empty' : 'none of these containers runs',
+      'name a running service, and an entry such as api.example.com:443',
+    );
+  const open = targets.filter(({ selector }) => (findScope(former, selector)?.state ?? 'off') === 'off');
+  const lines = [
+    ...targets.flatMap((own) => texts.flatMap((entry) => linesFor(view, own, { entry, direction }, known))),
+    ...open.flatMap((own) =>
+      keptLines(own, direction).filter((line) => !view.hasOwnRules(own, line.direction)),
+    ),
+  ];
+  const byKey = new Map(lines.map((line) => [lineKey(line), line]));
+  for (const line of present) {
+    if (line.action === 'deny' && byKey.has(lineKey(line)))
+      throw refusal(
+        line.entry,
+        'it was denied in the review',
+        `first run \`weir review --undo ${line.decision}\``,
+      );
+    if (line.action === 'allow' && line.until === undefined) byKey.delete(lineKey(line));
+  }
+  return {
+    lines: [...byKey.values()],
+    scopes: open.map(({ selector }) => ({ selector, state: 'enforced', since })),
+  };
+}

@@ -1,0 +1,75 @@
+/** Lists the published ports that enforcing closes, by the host's port numbers, which are those that the user knows. */
+import type { api } from '../../base/core/index.ts';
+import { parseItem, splitItem } from '../../policy/index.ts';
+import { isPing, NOTHING } from './entries.ts';
+import { listedSelector } from './gaps.ts';
+import { findScope, groupBy, includes, type Line, type Protection, selectorName } from './protection.ts';
+
+const EVERYBODY = ['world', 'all'];
+
+function hasPort(entry: string, { port, protocol }: api.ContainerPort): boolean {
+  const written = splitItem(entry);
+  const [first = 0, last = first] = written.port?.split('-').map(Number) ?? [0, Infinity];
+  return first <= port && port <= last && [undefined, protocol.toLowerCase()].includes(written.protocol);
+}
+
+/** Returns the peers outside of containers that these lines admit at a port. */
+function clientsAt(lines: readonly Line[], port: api.ContainerPort): string[] {
+  const peers = lines.flatMap(({ entry }) =>
+    entry !== NOTHING && !isPing(entry) && hasPort(entry, port) ? splitItem(entry).peer : [],
+  );
+  const isOutside = (peer: string): boolean => {
+    const { cidr, entity } = parseItem(peer);
+    return (cidr ?? entity) !== undefined;
+  };
+  return [...new Set(peers)].filter(isOutside).toSorted();
+}
+
+/** Writes consecutive ports as a range, as in `21000-21010/tcp`. */
+function portsText(ports: readonly api.ContainerPort[]): string {
+  const texts = Array.from(
+    groupBy(ports, ({ protocol }) => protocol.toLowerCase()),
+    ([protocol, group]) => {
+      const numbers = new Set(group.map(({ hostPort }) => hostPort).toSorted((a, b) => a - b));
+      return [...numbers].flatMap((first) => {
+        if (numbers.has(first - 1)) return [];
+        let last = first;
+        while (numbers.has(last + 1)) last++;
+        return `${first}${last > first ? `-${last}` : ''}/${protocol}`;
+      });
+    },
+  );
+  return texts.flat().join(', ');
+}
+
+/**
+ * Returns a sentence for each group of ports that is open to everybody before a change, and not afterwards. `isManaged` says
+ * whether `weir protect` decides on a container's ingress, and no label or imported rule.
+ */
+export function closingPorts(
+  containers: readonly api.ListedContainer[],
+  [before, after]: readonly [Protection, Protection],
+  isManaged: (container: api.ListedContainer) => boolean,
+): string[] {
+  const ingress = after.lines.filter(
+    ({ direction, action }) => direction === 'ingress' && action === 'allow',
+  );
+  const sentences = containers.flatMap((container) => {
+    const labels = listedSelector(container);
+    const [was, is] = [before, after].map(({ scopes }) => findScope(scopes, labels)?.state === 'enforced');
+    if (container.ports.length === 0 || was === true || is !== true || !isManaged(container)) return [];
+    const lines = ingress.filter(({ selector }) => includes(selector, labels));
+    const byClients = groupBy(container.ports, (port) => {
+      const clients = clientsAt(lines, port);
+      const isLocal = /^(127\.|::1$)/.test(port.address) && clients.includes('host');
+      return isLocal || clients.some((peer) => EVERYBODY.includes(peer)) ? 'all' : clients.join(', ');
+    });
+    byClients.delete('all');
+    return Array.from(
+      byClients,
+      ([clients, ports]) =>
+        `${portsText(ports)} of ${selectorName(labels)}: ${clients === '' ? 'closed to all clients outside' : `open only to ${clients}`}`,
+    );
+  });
+  return [...new Set(sentences)];
+}
