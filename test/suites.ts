@@ -316,18 +316,11 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
     concerns: 'features/cni',
   },
   {
-    name: 'lookups without the agent',
-    files: 'without-agent',
-    peers: 'dockerd-28 release-9e541de7',
-    concerns: 'features/names bpf/lib/dns bpf/lib/policy/named.h base/process',
+    name: 'protected servers',
+    files: 'protect-mail protect-width without-agent',
+    peers: 'dockerd-28 postfix release-9e541de7',
+    concerns: 'base/process bpf/lib/dns bpf/lib/policy features/names features/protect features/suggest',
   },
-  {
-    name: 'wider rules',
-    files: 'protect-width',
-    peers: 'dockerd-28',
-    concerns: 'features/protect features/suggest',
-  },
-  { name: 'Postfix', files: 'protect-mail', peers: 'postfix', concerns: 'features/names features/protect' },
   {
     name: 'DNS',
     files: 'dns-* hidden-lookups names replica-names seen-queries',

@@ -135,6 +135,8 @@ function encodeMetric(): Buffer {
   return Buffer.alloc(layout.metricSize * possibleCpus());
 }
 
+const metric = codec<layout.Metric>(layout.metricSize, encodeMetric, decodeMetric);
+
 /** Returns the maps of a loaded object, or of pins. They are closed with the object. */
 export function openMaps(object: Pick<BpfObject, 'map'>) {
   const typed = <K, V>(name: (typeof MAPS)[number], ...rest: [Codec<K>, Codec<V>, (() => void)?]) =>
@@ -190,11 +192,7 @@ export function openMaps(object: Pick<BpfObject, 'map'>) {
     direct: typed('weir_direct', clientPort, number32),
     query: typed('weir_query', clientPort, address),
     uplink: typed('weir_uplink', number32, uplink),
-    metrics: typed(
-      'weir_metrics',
-      number32,
-      codec<layout.Metric>(layout.metricSize, encodeMetric, decodeMetric),
-    ),
+    metrics: typed('weir_metrics', number32, metric),
     traffic: object.map('weir_traffic'),
     turn: typed('weir_turn', number32, number32),
     events: object.map('weir_events'),

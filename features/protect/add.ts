@@ -119,6 +119,21 @@ function keptLines({ selector }: Known, direction: Direction): Line[] {
   ];
 }
 
+/** Returns the lines that are not in force for good yet. Throws UserError PROTECT_ENTRY_REFUSED if one was denied. */
+function newAmong(lines: readonly Line[], present: readonly Line[]): Line[] {
+  const byKey = new Map(lines.map((line) => [lineKey(line), line]));
+  for (const line of present) {
+    if (line.action === 'deny' && byKey.has(lineKey(line)))
+      throw refusal(
+        line.entry,
+        'it was denied in the review',
+        `first run \`weir review --undo ${line.decision}\``,
+      );
+    if (line.action === 'allow' && line.until === undefined) byKey.delete(lineKey(line));
+  }
+  return [...byKey.values()];
+}
+
 /** Returns the new lines, and the scopes of the containers that were not protected. Throws UserError PROTECT_ENTRY_REFUSED. */
 export function planAddition(
   view: PolicyView,
@@ -144,18 +159,8 @@ export function planAddition(
       keptLines(own, direction).filter((line) => !view.hasOwnRules(own, line.direction)),
     ),
   ];
-  const byKey = new Map(lines.map((line) => [lineKey(line), line]));
-  for (const line of present) {
-    if (line.action === 'deny' && byKey.has(lineKey(line)))
-      throw refusal(
-        line.entry,
-        'it was denied in the review',
-        `first run \`weir review --undo ${line.decision}\``,
-      );
-    if (line.action === 'allow' && line.until === undefined) byKey.delete(lineKey(line));
-  }
   return {
-    lines: [...byKey.values()],
+    lines: newAmong(lines, present),
     scopes: open.map(({ selector }) => ({ selector, state: 'enforced', since })),
   };
 }

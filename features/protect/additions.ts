@@ -41,7 +41,7 @@ function undecided(present: readonly Line[], wanted: readonly Line[]): Line[] {
   const lasting = present.filter(({ action, until }) => action === 'allow' && until === undefined);
   const wide = [...lasting, ...wanted].flatMap(({ entry }) => (isWide(entry) ? entry : []));
   // A pattern that has a port also allows its lookups.
-  const hasPort = (entry: string): boolean =>
+  const isLookupOfPattern = (entry: string): boolean =>
     wide.some(
       (each) =>
         each !== entry && splitItem(each).peer === entry.replace(/:53\/udp$/, '') && each.includes('*'),
@@ -51,7 +51,7 @@ function undecided(present: readonly Line[], wanted: readonly Line[]): Line[] {
       !decided.has(entry) &&
       !(isInternet(entry) && decided.has(INTERNET)) &&
       !wide.some((each) => each !== entry && covers(each, entry)) &&
-      !hasPort(entry) &&
+      !isLookupOfPattern(entry) &&
       // A connection counts for all names at its address, so a denied name would return with the port of another one.
       !denied.has(isDnsEntry(entry) ? splitItem(entry).peer : entry.replace(/:53\/udp$/, '')),
   );

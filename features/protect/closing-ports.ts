@@ -1,22 +1,18 @@
 /** Lists the published ports that enforcing closes, by the host's port numbers, which are those that the user knows. */
 import type { api } from '../../base/core/index.ts';
 import { parseItem, splitItem } from '../../policy/index.ts';
-import { isPing, NOTHING } from './entries.ts';
+import { hasPort, isPing, NOTHING } from './entries.ts';
 import { listedSelector } from './gaps.ts';
 import { findScope, groupBy, includes, type Line, type Protection, selectorName } from './protection.ts';
 
 const EVERYBODY = ['world', 'all'];
 
-function hasPort(entry: string, { port, protocol }: api.ContainerPort): boolean {
-  const written = splitItem(entry);
-  const [first = 0, last = first] = written.port?.split('-').map(Number) ?? [0, Infinity];
-  return first <= port && port <= last && [undefined, protocol.toLowerCase()].includes(written.protocol);
-}
-
 /** Returns the peers outside of containers that these lines admit at a port. */
 function clientsAt(lines: readonly Line[], port: api.ContainerPort): string[] {
   const peers = lines.flatMap(({ entry }) =>
-    entry !== NOTHING && !isPing(entry) && hasPort(entry, port) ? splitItem(entry).peer : [],
+    entry !== NOTHING && !isPing(entry) && hasPort(entry, port.port, port.protocol.toLowerCase())
+      ? splitItem(entry).peer
+      : [],
   );
   const isOutside = (peer: string): boolean => {
     const { cidr, entity } = parseItem(peer);

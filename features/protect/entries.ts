@@ -44,17 +44,20 @@ export function isDnsEntry(entry: string): boolean {
   return peer === '*' || isPeerName(peer.replaceAll(/\*+/g, 'x'));
 }
 
+/** Whether an entry is for a port of a protocol, such as `tcp`. One without a port is for all. */
+export function hasPort(entry: string, port: number, protocol: string | undefined): boolean {
+  const written = splitItem(entry);
+  const [first = 0, last = first] = written.port?.split('-').map(Number) ?? [0, Infinity];
+  return first <= port && port <= last && [undefined, protocol].includes(written.protocol);
+}
+
 /** Whether an entry with a pattern of names or a range of ports allows all that another one does. */
 export function covers(wide: string, entry: string): boolean {
   const [outer, inner] = [splitItem(wide), splitItem(entry)];
   if (outer.request !== '' || inner.request !== '' || isPing(entry)) return false;
   const isName = outer.peer.includes('*') && isPeerName(inner.peer) && selectsName(outer.peer, inner.peer);
   if (isName && entry.endsWith(':53/udp')) return true;
-  const [first = 0, last = first] = outer.port?.split('-').map(Number) ?? [0, Infinity];
-  const hasPort = first <= Number(inner.port) && Number(inner.port) <= last;
-  return (
-    (isName || outer.peer === inner.peer) && hasPort && [undefined, inner.protocol].includes(outer.protocol)
-  );
+  return (isName || outer.peer === inner.peer) && hasPort(wide, Number(inner.port), inner.protocol);
 }
 
 /** Whether an entry can cover others: it has a pattern, a range, or no protocol. */

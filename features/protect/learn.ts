@@ -72,7 +72,7 @@ export function* learn(
 ): Steps<Learned> {
   const [learned, kept] = [{ lines: [], notes: [] } as Learned, [] as SeenConnection[][]];
   const lookups = groupBy(all.lookups, ({ client }) => client);
-  const [patterns, offers] = [new Map<string, ReadonlyMap<string, Pattern>>(), new Set<string>()];
+  const [patterns, offers] = [new Map<string, Summary['patterns']>(), new Set<string>()];
   const allow = (
     selector: Selector,
     direction: Line['direction'],
@@ -103,7 +103,7 @@ export function* learn(
     const use = { own: withLanClients(own), lookups: lookups.get(id)?.filter(isRecent) ?? [], known };
     const summary = isExact ? summarize(use) : summarizeWidely(use);
     kept.push(summary.kept);
-    patterns.set(selectorKey(selector), summary.patterns ?? new Map());
+    patterns.set(selectorKey(selector), summary.patterns);
     allow(selector, 'egress', summary.entries);
     if (summary.sendsMail)
       allow(selector, 'egress', [ANY_MAIL_SERVER], 'it finds mail servers by MX records');

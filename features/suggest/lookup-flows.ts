@@ -10,7 +10,7 @@
 import { type api, pairText } from '../../base/core/index.ts';
 import { DOCKER_DNS } from '../../network/datapath/index.ts';
 import { type Named, namedBy, type SeenConnection } from '../../observe/index.ts';
-import { LookedUp } from './looked-up.ts';
+import { LookedUp, type Lookup } from './looked-up.ts';
 import { answerEntry, isOutsideAnswer } from './lookups.ts';
 import { serviceId } from './peers.ts';
 
@@ -50,6 +50,10 @@ function foreignEntry(
   };
 }
 
+function lookupOf(client: string, { query, type }: api.FlowDns, lastSeen: number): Lookup {
+  return { client, text: query, lastSeen, ...(type === 'MX' && { isMail: true }) };
+}
+
 export class LookupFlows {
   readonly lookedUp = new LookedUp();
   readonly #sources: LookupSources;
@@ -71,8 +75,7 @@ export class LookupFlows {
     // Docker and weir answer for the names of containers whatever the rules are, but a server in a container does not.
     const isOfContainer = Boolean(destination.containerName) && dns.addresses.length > 0;
     if (!isOfContainer && !isOutsideAnswer(dns, isContainer)) return;
-    if (!this.lookedUp.add({ client, text: dns.query, lastSeen, ...(dns.type === 'MX' && { isMail: true }) }))
-      return;
+    if (!this.lookedUp.add(lookupOf(client, dns, lastSeen))) return;
     const isLocal = dns.addresses.some((address) => isHost(address) || isContainer(address));
     const entry = isLocal ? this.lookedUp.localEntry(named, dns.query, lastSeen) : undefined;
     if (entry !== undefined) store(entry);

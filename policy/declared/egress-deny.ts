@@ -169,11 +169,7 @@ function parseDenials(text: string, stack?: string): Denial[] {
 function parseDenial(text: string, stack?: string): Denial {
   if (text.startsWith('@'))
     throw invalidItem('a preset cannot be denied', 'write its names, which "weir preset show" lists');
-  const [, service, port = ''] = /^([-\w]+)\.weir(:\S+)?$/.exec(text) ?? [];
-  if (service !== undefined) {
-    const { toPorts } = parseItem(`world${port}`, stack);
-    return { egressDeny: [{ toFrontends: [`service:${service}`], ...(toPorts && { toPorts }) }] };
-  }
+  if (/^[-\w]+\.weir(:\S+)?$/.test(text)) return serviceDenial(text);
   rejectMistake(text);
   const { name, ...item } = withBothMeanings(parseItem(text, stack));
   const [portRule] = item.toPorts ?? [];
@@ -182,6 +178,12 @@ function parseDenial(text: string, stack?: string): Denial {
   if (mistake !== undefined) throw invalidItem(mistake.message, mistake.hint);
   if (name === undefined) return { egressDeny: [egressItem(item), ...frontendItems(text, item)] };
   return portRule?.rules ? requestDenial(text, name, portRule) : nameDenial(text, name, item.toPorts);
+}
+
+/** Denies only the service of an entry such as `git.weir:2222`, and no container. */
+function serviceDenial(text: string): Denial {
+  const { toPorts } = parseItem(text.replace(/^[^:]*/, 'world'));
+  return { egressDeny: [{ toFrontends: [`service:${text.split('.')[0]}`], ...(toPorts && { toPorts }) }] };
 }
 
 /** Returns the item that extends a denial to the ports which weir forwards, by the address and port that the client uses. */

@@ -153,7 +153,8 @@ async function assertUndisturbed(context: TestContext, disturb: () => Promise<un
     while (!state.isDone);
     await round(service, places.get(service)!);
   });
-  await disturb().finally(() => ((state.isDone = true), Promise.all(loops)));
+  await disturb().finally(() => (state.isDone = true));
+  await Promise.all(loops);
   context.diagnostic(
     `${state.rounds} rounds; the slowest lookup with its connection took ${state.slowestMs} ms`,
   );
@@ -258,7 +259,7 @@ test('an address that is resolved during --enforce is allowed', async (host) => 
   const enforced = host.weir('protect', 'shop', '--enforce', '--yes').finally(() => (command.isDone = true));
   const resolving = Object.keys(CLIENTS).map(async (service) => {
     const [place, addresses] = [places.get(service)!, [] as string[]];
-    while (!command.isDone) addresses.push(await lookUp(place, 'git.example').finally(() => sleep(10)));
+    for (; !command.isDone; await sleep(10)) addresses.push(await lookUp(place, 'git.example'));
     for (const address of addresses) await touch(place, address, GIT);
   });
   await Promise.all([enforced, ...resolving]);

@@ -40,8 +40,24 @@ const MODES = ['enforce', 'off', 'add', 'remove', 'for', 'list', 'export'];
 
 const NEEDS = Object.entries({ since: 'enforce', exact: 'enforce', ingress: 'add' });
 
+function toAction({
+  add,
+  enforce,
+  exact,
+  ingress,
+  off,
+  remove,
+  for: seconds,
+  since,
+}: Options): api.ProtectionRequest {
+  if (enforce) return { action: 'enforce', ...(since && { sinceSeconds: since }), ...(exact && { exact }) };
+  if (add !== undefined) return { action: 'add', entries: add, direction: ingress ? 'ingress' : 'egress' };
+  if (remove !== undefined) return { action: 'remove', entries: remove };
+  return { action: off ? 'off' : 'learn', ...(seconds && { seconds }) };
+}
+
 function toRequest(names: string[], options: Options): api.ProtectionRequest {
-  const { all = false, add, enforce, exact, ingress, off, remove: entries, for: seconds, since } = options;
+  const { all = false } = options;
   if (all === names.length > 0)
     throw usage(
       'name projects or containers, or pass --all',
@@ -49,13 +65,7 @@ function toRequest(names: string[], options: Options): api.ProtectionRequest {
     );
   for (const [flag, needed] of NEEDS)
     if (flag in options && !(needed in options)) throw usage(`--${flag} needs --${needed}`);
-  const targets = all ? { all } : { names };
-  if (enforce)
-    return { action: 'enforce', ...targets, ...(since && { sinceSeconds: since }), ...(exact && { exact }) };
-  if (add !== undefined)
-    return { action: 'add', ...targets, entries: add, direction: ingress ? 'ingress' : 'egress' };
-  if (entries !== undefined) return { action: 'remove', ...targets, entries };
-  return { action: off ? 'off' : 'learn', ...targets, ...(seconds && { seconds }) };
+  return { ...toAction(options), ...(all ? { all } : { names }) };
 }
 
 function nextStep({ action, names = ['--all'], seconds }: api.ProtectionRequest): string {
