@@ -7,9 +7,8 @@
  * `struct endpoint`, so that a packet usually needs one lookup for its source and one for its destination.
  */
 #pragma once
+#include "groups.h"
 #include "packet/addr.h"
-
-#define GROUPS_MAX 8 /* most network groups of one container */
 
 enum endpoint_flag {
 	ENDPOINT_NO_WORLD = 1,	 /* all networks of the container are --internal */

@@ -7,8 +7,8 @@
  * own groups.
  */
 #pragma once
+#include "../groups.h"
 #include "../packet/addr.h"
-#include "../endpoint.h"
 
 #define NAME_SIZE 70 /* a label of 63 characters and "weir", in the format of DNS messages */
 
