@@ -121,6 +121,11 @@ test('--add internet closes the LAN and the host for a container that has never 
     assert.equal((await host.attemptIn('previewer', 'curl', '-s', '-m', '2', url)).code, 28, url);
 });
 
+test('--add internet beside names leaves no site restricted', async (host) => {
+  await host.weir('protect', 'shop/check', '--add', 'internet', '--yes');
+  await fetches(host, CHECK, 'a.files.example', 'any.example', 'a.files.example:8000', 'web');
+});
+
 test("the end of --for leaves a new service's port closed to the internet, and says so", async (host) => {
   await host.weir('protect', 'shop', '--for', '1h', '--yes');
   await startService(host, 'admin', { network: 'shop', flags: ['-p', '9000:80'] });

@@ -25,6 +25,16 @@ test('the review takes denials and the verdicts on new connections, and no repli
   assert.deepEqual([kindOf('allowed', 'trace'), kindOf('audit', 'policy-verdict')], [undefined, undefined]);
 });
 
+test('a late packet of a closed connection is no entry, but one of an open connection that is denied now is', () => {
+  const kindOf = (flags: string, ctState = 'new') =>
+    sightingKind({ verdict: 'dropped', type: 'drop', ctState, tcpFlags: flags.split(' ') } as FlowKind);
+  for (const flags of ['FIN ACK', 'RST', 'SYN ACK', 'PSH ACK']) assert.equal(kindOf(flags), undefined, flags);
+  assert.deepEqual(
+    [kindOf('SYN'), kindOf('SYN ECE CWR'), kindOf('PSH ACK', 'established')],
+    ['denied', 'denied', 'denied'],
+  );
+});
+
 test('a sandbox, a container without labels yet, and a drop that no rule would prevent get no entry', () => {
   assert.equal(entryOf({}), 'app3 -> app1 80/tcp');
   assert.equal(entryOf({ source: { ...drop.source, labels: ['weir:only-labels=true'] } }), undefined);
@@ -41,10 +51,10 @@ test("a new connection is listed on its client's host or across clusters, unless
   assert.equal(entryOf({ destination: { ...drop.destination, port: 53 } }, 'new'), 'app3 -> app1 53/tcp');
 });
 
-test('only a denied client of the LAN that Docker does not hide gets an entry of its own', () => {
+test('only a client of the LAN that Docker does not hide gets an entry of its own', () => {
   const source = { ...OUTSIDE, ip: '192.168.1.9' };
   assert.match(entryOf({ source }) ?? '', /^192\.168\.\S+ -> app1/);
-  assert.equal(entryOf({ source }, 'new'), 'world -> app1 80/tcp');
+  assert.equal(entryOf({ source }, 'new'), '192.168.0.0/16 -> app1 80/tcp');
   assert.equal(entryOf({ source: { ...source, hidden: true } }), 'world -> app1 80/tcp');
   assert.equal(entryOf({ source, reasonCode: DROP_HOST_POLICY_DENIED }), 'world -> host');
   assert.match(entryOf({ reasonCode: DROP_HOST_POLICY_DENIED }) ?? '', /^app3 -> /);

@@ -36,9 +36,14 @@ export function containerAt(peer: api.FlowPeer): Named | undefined {
 /** Returns whether a flow can be a denial or a new connection for the review. It runs for each flow, so it is short. */
 export function sightingKind(flow: FlowKind): Sighting['kind'] | undefined {
   const { verdict, type, ctState } = flow;
-  if (ctState === 'reply' || ctState === 'related') return undefined;
+  if (ctState === 'reply' || ctState === 'related' || isLatePacket(flow)) return undefined;
   if (verdict === 'dropped' || verdict === 'denied') return 'denied';
   return type === 'policy-verdict' && verdict === 'allowed' ? 'new' : undefined;
+}
+
+/** Whether a TCP packet opens no connection, and belongs to none: its connection has ended, so its direction is unknown. */
+function isLatePacket({ ctState, tcpFlags = [] }: FlowKind): boolean {
+  return ctState === 'new' && (tcpFlags.includes('ACK') || tcpFlags.includes('RST'));
 }
 
 /** Whether a flow needs no decision, or gets it elsewhere. */
@@ -78,7 +83,7 @@ export function toSighting(flow: api.Flow, kind: Sighting['kind']): Sighting | u
   const inside = insideName(flow.source);
   if (inside === undefined && flow.reasonCode === DROP_HOST_POLICY_DENIED)
     return withId({ kind, flow, client: WORLD, server: 'host', port: '' });
-  const client = inside ?? outsideClient(flow.source, kind);
+  const client = inside ?? outsideClient(flow.source);
   const name = refusedLookup(flow);
   // A lookup shows no port. If the client wants another one than that of HTTPS, its next attempt gets an entry.
   if (name !== undefined) return withId({ kind, flow, client, server: name, port: '443/tcp' });
@@ -88,11 +93,11 @@ export function toSighting(flow: api.Flow, kind: Sighting['kind']): Sighting | u
 }
 
 /**
- * A denied client of the LAN gets its own entry, so that allowing it does not open the port to the world. No rule on an
+ * A client of the LAN gets its own entry, so that allowing it does not open the port to the world. No rule on an
  * address admits a client that Docker hides.
  */
-function outsideClient({ ip, hidden }: api.FlowPeer, kind: Sighting['kind']): string {
-  const range = kind === 'denied' && !hidden ? privateRangeAround(ip) : undefined;
+function outsideClient({ ip, hidden }: api.FlowPeer): string {
+  const range = hidden ? undefined : privateRangeAround(ip);
   return range?.replace(/^(.*:.*)\//, '[$1]/') ?? WORLD;
 }
 
