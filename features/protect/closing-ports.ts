@@ -3,6 +3,7 @@ import type { api } from '../../base/core/index.ts';
 import { parseItem, splitItem } from '../../policy/index.ts';
 import { hasPort, isPing, NOTHING } from './entries.ts';
 import { listedSelector } from './gaps.ts';
+import { portRanges } from './port-ranges.ts';
 import { findScope, groupBy, includes, type Line, type Protection, selectorName } from './protection.ts';
 
 const EVERYBODY = ['world', 'all'];
@@ -23,19 +24,9 @@ function clientsAt(lines: readonly Line[], port: api.ContainerPort): string[] {
 
 /** Writes consecutive ports as a range, as in `21000-21010/tcp`. */
 function portsText(ports: readonly api.ContainerPort[]): string {
-  const texts = Array.from(
-    groupBy(ports, ({ protocol }) => protocol.toLowerCase()),
-    ([protocol, group]) => {
-      const numbers = new Set(group.map(({ hostPort }) => hostPort).toSorted((a, b) => a - b));
-      return [...numbers].flatMap((first) => {
-        if (numbers.has(first - 1)) return [];
-        let last = first;
-        while (numbers.has(last + 1)) last++;
-        return `${first}${last > first ? `-${last}` : ''}/${protocol}`;
-      });
-    },
-  );
-  return texts.flat().join(', ');
+  return portRanges(ports, 'hostPort')
+    .map(({ first, last, protocol }) => `${first}${last > first ? `-${last}` : ''}/${protocol}`)
+    .join(', ');
 }
 
 /**

@@ -7,6 +7,7 @@ import type { api } from '../../base/core/index.ts';
 import { isPeerName, splitItem } from '../../policy/index.ts';
 import { matchesOtherOwners } from '../secrets/index.ts';
 import { listedSelector } from './gaps.ts';
+import { type PortRange, portRanges } from './port-ranges.ts';
 import { groupBy, includes, type Line, listKey, selectorName } from './protection.ts';
 
 /** This many names or ports stand for their kind. */
@@ -56,30 +57,12 @@ export function withPattern(
   return line;
 }
 
-interface PortRange {
-  first: number;
-  last: number;
-  protocol: string;
-}
-
-/** Returns the rows of consecutive ports that a container publishes. */
-function publishedRanges({ ports }: api.ListedContainer): PortRange[] {
-  const ranges: PortRange[] = [];
-  for (const [protocol, group] of groupBy(ports, (each) => each.protocol.toLowerCase())) {
-    const numbers = new Set(group.map(({ port }) => port));
-    for (const first of [...numbers].filter((port) => !numbers.has(port - 1))) {
-      let last = first;
-      while (numbers.has(last + 1)) last++;
-      if (last - first + 1 >= MIN_RANGE) ranges.push({ first, last, protocol });
-    }
-  }
-  return ranges;
-}
-
 /** Replaces the ingress lines of one peer for several ports of a published range by one for that range. */
 export function withRanges(lines: readonly Line[], containers: readonly api.ListedContainer[]): Line[] {
   const servers = containers.flatMap((each) =>
-    publishedRanges(each).map((range) => ({ ...range, labels: listedSelector(each) })),
+    portRanges(each.ports, 'port')
+      .filter(({ first, last }) => last - first + 1 >= MIN_RANGE)
+      .map((range) => ({ ...range, labels: listedSelector(each) })),
   );
   const rangeEntry = ({ selector, direction, entry }: Line): string | undefined => {
     const { peer, port = '', protocol } = splitItem(entry);
