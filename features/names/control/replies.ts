@@ -24,8 +24,11 @@ export async function reply(parts: Parts, question: Question): Promise<Questions
   const { datapath, learnedNames, replicas } = parts;
   if (question.topic === 'prepare') {
     parts.readLog();
-    const pending = question.names.flatMap((name) => learnedNames.onAnswer.emit(name));
-    await Promise.all([parts.redirect.loading, ...pending].filter((each) => each !== undefined));
+    // The log can have brought new rules for the proxy, which decide whether it needs these names.
+    await parts.redirect.loading;
+    await Promise.all(
+      question.names.flatMap((name) => learnedNames.onAnswer.emit(name)).filter((each) => each !== undefined),
+    );
     return null;
   }
   const endpoint = datapath.endpoints.withAddress(question.client);
