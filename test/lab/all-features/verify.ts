@@ -7,7 +7,8 @@ import { DENIED, type Site } from './site.ts';
 
 const RECOVERY_MS = 240_000;
 /** This warning is about the past, and excuses nothing. */
-const RESTARTED = /^(the \w+ proxy ended unexpectedly \d+ s ago and was restarted(; )?)+$/;
+const RESTARTED =
+  /^(revision \d+, \d+ rules, mode \w+; )?(the (\w+ proxy|resolver) ended unexpectedly \d+ s ago and was restarted(; )?)+$/;
 
 let attempts = 0;
 
