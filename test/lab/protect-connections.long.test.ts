@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { after } from 'node:test';
-import { connect, type TLSSocket } from 'node:tls';
+import { connect, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
 import { openServer } from '../../base/kernel/index.ts';
 // past the index: only the proxies' configurations use the limits
 import { connectionLimits, fileLimit } from '../../features/l7/limits.ts';
@@ -14,13 +14,13 @@ import { allAdmitted } from './bridge-lab.ts';
 import { importLabImage } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { LabHost } from './host.ts';
-import { HttpsServer, type KeyPair, makeCertificate, serveNames } from './https-sites.ts';
+import { HttpsServer, makeCertificate, serveNames } from './https-sites.ts';
 import { eventually, lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
 import { decide, entryId, HOST, PUBLIC, ROUTER, startService } from './protect-lab.ts';
 import { isRunning, pidsOfProxy } from './proxies.ts';
 import { sleep, until } from './run.ts';
-import { dial, inside, placeOf } from './sockets.ts';
+import { dial, inside, type Place, placeOf } from './sockets.ts';
 
 /** The services, which have the names of their networks. */
 const SERVICES = { plain: [], own: DRIVERS };
@@ -29,7 +29,9 @@ const BEYOND_LINGER_MS = 8_000;
 const LANES = 16;
 
 let lan: Lan;
-let pair: KeyPair;
+/** Thousands of handshakes share these. */
+let secureContext: SecureContext;
+const places = new Map<string, Place>();
 const resources: Disposable[] = [];
 const open = new Map<string, TLSSocket>();
 
@@ -41,7 +43,8 @@ const { test } = lab(
   async (host) => {
     const outside = await lan.neighbour('sites', `${ROUTER}/24`);
     await outside.run(['ip', 'route', 'add', 'local', '203.0.113.0/24', 'dev', 'lo']);
-    pair = await makeCertificate(host.machine.folder, ['api.example']);
+    const pair = await makeCertificate(host.machine.folder, ['api.example']);
+    secureContext = createSecureContext({ ca: readFileSync(pair.cert) });
     resources.push(
       serveNames(outside, ROUTER, () => [PUBLIC]),
       new HttpsServer(outside, 443, pair),
@@ -73,9 +76,9 @@ function answers(socket: TLSSocket): Promise<boolean> {
 }
 
 async function handshake(host: LabHost, service: string, servername: string): Promise<TLSSocket> {
-  const socket = dial(await placeOf(host, `shop-${service}-1`), PUBLIC, 443);
-  const ca = readFileSync(pair.cert);
-  const secure = connect({ socket, servername, ca, checkServerIdentity: () => undefined });
+  if (!places.has(service)) places.set(service, await placeOf(host, `shop-${service}-1`));
+  const socket = dial(places.get(service)!, PUBLIC, 443);
+  const secure = connect({ socket, servername, secureContext, checkServerIdentity: () => undefined });
   await once(secure, 'secureConnect');
   return secure.on('error', () => {});
 }
