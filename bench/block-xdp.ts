@@ -35,7 +35,7 @@ async function createCard(testbed: Testbed, card: string): Promise<void> {
     `ip link show ${card}w`,
   );
   const object = join(testbed.host.machine.folder, `${card}.o`);
-  const flags = ['-O2', '-target', 'bpf', `-I/usr/include/${await run(['gcc', '-dumpmachine'])}`];
+  const flags = ['-O2', '-target', 'bpf', `-I/usr/include/${await run(['gcc', '-print-multiarch'])}`];
   await run([
     CLANG,
     ...flags,

@@ -131,8 +131,8 @@ test('this file tests every generated codec', () => {
 for (const [name, { size, decode, encode, unused }] of Object.entries(CODECS)) {
   const bytes = fc.uint8Array({ minLength: size, maxLength: size }).map((array) => Buffer.from(array));
 
-  test(`${name} is the same after encoding and decoding`, () => {
-    fc.assert(
+  test(`${name} is the same after encoding and decoding`, async () => {
+    await fc.assert(
       fc.property(bytes, fc.nat(32), (wire, at) => {
         const value = decode(wire);
         const room = Buffer.alloc(size + at, 0xee);

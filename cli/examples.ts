@@ -20,7 +20,7 @@ export const EXAMPLES: readonly Example[] = [
     "weir sandbox codex --base golang:1.25-trixie -- exec 'fix the tests'",
     'give Codex a task, and the tools of Go',
   ],
-  ['weir run --allow @npm -- -it node:22 bash', 'start a shell that reaches only the domains that npm needs'],
+  ['weir run --allow @npm -- -it node:26 bash', 'start a shell that reaches only the domains that npm needs'],
   [
     "weir run --allow 'api.github.com:443 GET /repos/acme/.*' --secret github -- -it python:3 bash",
     'allow only these requests, and add the secret github to them',

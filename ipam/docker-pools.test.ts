@@ -5,7 +5,7 @@ import * as fc from '../base/core/random.test-support.ts';
 import { numberRange } from './address-number.ts';
 import { highestFreeSubnet } from './free-subnet.ts';
 
-test('the highest free subnet of a range is the last one that overlaps nothing', () => {
+test('the highest free subnet of a range is the last one that overlaps nothing', async () => {
   const range = parseCidr('10.40.0.0/24');
   const prefix = fc
     .tuple(
@@ -16,7 +16,7 @@ test('the highest free subnet of a range is the last one that overlaps nothing',
     .map(([byte, length, second]) =>
       parseCidr(`10.${second}.0.${byte & (0xff00 >> (length - 24)) & 0xff}/${length}`),
     );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(prefix, { maxLength: 12 }), (taken) => {
       const all = Array.from({ length: 16 }, (_, at) => parseCidr(`10.40.0.${at * 16}/28`));
       const expected = all.findLast((subnet) => !taken.some((other) => cidrsOverlap(other, subnet)));

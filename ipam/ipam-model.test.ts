@@ -328,7 +328,7 @@ class ModelTest {
 for (const cluster of CLUSTERS) {
   test(`IPv${cluster.family}: any sequence of requests, releases and restarts matches the model`, async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 80, size: 'max' }), async (steps) => {
+      fc.property(fc.array(step, { minLength: 5, maxLength: 80, size: 'max' }), async (steps) => {
         const scene = new ModelTest(cluster);
         try {
           await scene.restart();

@@ -4,9 +4,9 @@ import { cidrContains, parseCidr } from '../base/core/index.ts';
 import * as fc from '../base/core/random.test-support.ts';
 import { uniqueLocalPrefix } from './unique-local.ts';
 
-test('returns a /48 of fd00::/8 for any name, always the same', () => {
+test('returns a /48 of fd00::/8 for any name, always the same', async () => {
   const whole = parseCidr('fd00::/8');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), (name) => {
       const prefix = parseCidr(uniqueLocalPrefix(name));
       assert.equal(prefix.length, 48);

@@ -166,7 +166,7 @@ test('a peer that is no endpoint of this host has no endpoint number and no cont
   assert.deepEqual(destination, { ip: '10.210.0.2', port: 80, identity: 2, labels: ['reserved:world'] });
 });
 
-test('enrich accepts any byte in any field of an event', () => {
+test('enrich accepts any byte in any field of an event', async () => {
   const byte = fc.integer({ min: 0, max: 255 });
   const fields = fc.record({
     type: byte,
@@ -179,7 +179,7 @@ test('enrich accepts any byte in any field of an event', () => {
     icmpType: byte,
     icmpCode: byte,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fields, (change) => {
       const flow = enrich(sampleEvent(change), sampleNames);
       assert.equal(JSON.parse(JSON.stringify(flow)).type, flow.type);

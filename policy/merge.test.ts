@@ -69,9 +69,9 @@ for (const { name, current, imported, replaceAll = false, merged } of MERGES) {
   test(name, () => assert.deepEqual(mergeRules(current, imported, { replaceAll }), merged));
 }
 
-test('importing a file twice gives the same rules as importing it once', () => {
+test('importing a file twice gives the same rules as importing it once', async () => {
   const rules = random.rules.map((texts) => parsePolicy(JSON.stringify(texts), 'random'));
-  fc.assert(
+  await fc.assert(
     fc.property(rules, rules, (first, second) => {
       const current = mergeRules([], first, { replaceAll: false });
       const once = mergeRules(current, second, { replaceAll: false });

@@ -19,7 +19,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.minutes }}
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       # The tests load BPF programs, and start Docker hosts of their own.
       options: --privileged --cgroupns=host --init
       volumes:

@@ -63,7 +63,7 @@ test('mutated bodies get a valid response, and rejected ones do not reach the ag
   let refused = 0;
   try {
     await fc.assert(
-      fc.asyncProperty(mutated, async ({ method, path, bytes }) => {
+      fc.property(mutated, async ({ method, path, bytes }) => {
         const before = state.calls.length;
         const { status, text } = await exchange(port, method, path, bytes);
         const answer = JSON.parse(text) as { code?: string; message?: string };

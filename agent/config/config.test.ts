@@ -302,7 +302,7 @@ test('help lists all supported settings and no unsupported ones', () => {
   for (const flag of UNSUPPORTED) assert.doesNotMatch(loaded.help, new RegExp(`--${flag} `));
 });
 
-test('returns a configuration or a one-line error for any arguments and any file', () => {
+test('returns a configuration or a one-line error for any arguments and any file', async () => {
   const flag = fc.constantFrom(...Object.keys(SETTINGS).map((name) => settingFlag(name)), ...UNSUPPORTED);
   const given = fc.record({
     argv: fc.array(
@@ -318,7 +318,7 @@ test('returns a configuration or a one-line error for any arguments and any file
     ),
   });
   let config: AgentConfig | undefined;
-  fc.assert(
+  await fc.assert(
     fc.property(given, ({ argv, file }) => {
       try {
         const loaded = loadConfig(argv, { env: {}, readFile: () => file });

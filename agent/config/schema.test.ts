@@ -62,10 +62,10 @@ test('the schema and the agent agree on the default, the choices and the bounds 
   }
 });
 
-test('the schema and the agent agree on random values', () => {
+test('the schema and the agent agree on random values', async () => {
   const word = fc.constantFrom('on', 'off', 'auto', '8', '/a', '10.0.0.0/8');
   const value = fc.oneof(word, fc.nat(400), fc.array(word), fc.jsonValue({ maxDepth: 2 }));
-  fc.assert(fc.property(fc.constantFrom(...BY_FLAG.keys(), 'unknown'), value, assertAgreement), {
+  await fc.assert(fc.property(fc.constantFrom(...BY_FLAG.keys(), 'unknown'), value, assertAgreement), {
     numRuns: sized(300, 20_000),
   });
 });

@@ -23,8 +23,8 @@ const ipv6 = fc
   .filter((address) => ipFamily(addressFromBytes(addressBytes(address))) === 6);
 const address = fc.oneof(ipv4, ipv6);
 
-test('converts IPv4 and IPv6 addresses to numbers and bytes and back', () => {
-  fc.assert(
+test('converts IPv4 and IPv6 addresses to numbers and bytes and back', async () => {
+  await fc.assert(
     fc.property(address, (text) => {
       assert.equal(addressFromNumber(addressNumber(text)), text);
       assert.equal(addressFromBytes(addressBytes(text)), text);
@@ -43,9 +43,9 @@ test('consecutive addresses have consecutive numbers, and IPv4 numbers do not ov
   assert.equal(addressFromNumber(addressNumber('0.0.0.0') - 1n), '::fffe:ffff:ffff');
 });
 
-test('a CIDR contains exactly the addresses from its first to its last', () => {
+test('a CIDR contains exactly the addresses from its first to its last', async () => {
   const near = fc.tuple(address, address, fc.nat(128), fc.integer({ min: -2, max: 2 }));
-  fc.assert(
+  await fc.assert(
     fc.property(near, ([text, other, wanted, offset]) => {
       const prefix = prefixAround(text, Math.min(wanted, addressBits(ipFamily(text))));
       const first = addressNumber(prefix.address);
@@ -60,9 +60,9 @@ test('a CIDR contains exactly the addresses from its first to its last', () => {
   );
 });
 
-test('prefixAround returns the aligned CIDR that contains the address', () => {
+test('prefixAround returns the aligned CIDR that contains the address', async () => {
   const length = fc.nat(128);
-  fc.assert(
+  await fc.assert(
     fc.property(address, length, (text, wanted) => {
       const prefix = prefixAround(text, Math.min(wanted, addressBits(ipFamily(text))));
       assert.ok(cidrContains(prefix, text));

@@ -9,7 +9,6 @@ export type * as api from './api.gen.ts';
 export { backoffMs } from './backoff.ts';
 export * from './changes.ts';
 export * from './clock.ts';
-export * from './disposables.ts';
 export * from './distance.ts';
 export * from './drift.ts';
 export * from './drop-reasons.ts';

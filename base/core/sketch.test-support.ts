@@ -7,9 +7,11 @@ export type Sketch<T> = T extends (...given: infer Given) => infer Answer
     ? Promise<Sketch<Item>>
     : T extends readonly (infer Item)[]
       ? readonly Sketch<Item>[]
-      : T extends object
-        ? { [Key in keyof T]?: Sketch<T[Key]> | undefined }
-        : T;
+      : T extends IteratorObject<infer Item>
+        ? Iterable<Sketch<Item>>
+        : T extends object
+          ? { [Key in keyof T]?: Sketch<T[Key]> | undefined }
+          : T;
 
 /** Returns an incomplete object as a complete one. A test that reads any other property fails. */
 export function sketchOf<T>(sketch: Sketch<T>): T {

@@ -43,8 +43,8 @@ test('a long list is filtered and encoded in several steps', () => {
   assert.deepEqual([Buffer.concat(result).toString(), steps], [JSON.stringify(value), 2]);
 });
 
-test('the parts of any value are its JSON', () => {
-  for (const value of fc.sample(fc.jsonValue(), 100))
+test('the parts of any value are its JSON', async () => {
+  for (const value of await fc.sample(fc.jsonValue(), { numRuns: 100 }))
     assert.equal(Buffer.concat(countSteps(jsonInSteps(value)).result).toString(), JSON.stringify(value));
 });
 

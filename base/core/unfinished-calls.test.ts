@@ -67,7 +67,7 @@ test('returns all bodies of calls with an empty response, if all of them are ret
   killed.begin(leave, '{"b":2}');
   const calls = host.restart();
   const bodies = await Promise.all([calls.bodyOf(leave), calls.bodyOf(leave)]);
-  assert.deepEqual(bodies.toSorted(), ['{"a":1}', '{"b":2}']);
+  assert.deepEqual(bodies.map(String).toSorted(), ['{"a":1}', '{"b":2}']);
   killed.begin(leave, '{"a":1}');
   killed.begin(leave, '{"b":2}');
   assert.equal(await host.restart().bodyOf(leave), undefined);

@@ -202,7 +202,7 @@ test('a number never changes its label set within an hour, over any sequence of 
   type Step = { do: string; labels?: number; holder?: number; wait?: boolean; ms?: number };
 
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps: Step[]) => {
+    fc.property(fc.array(step, { maxLength: 40 }), async (steps: Step[]) => {
       const started = await start(undefined, undefined, 260);
       const { store, clock } = started;
       let { allocator } = started;

@@ -38,9 +38,9 @@ test('canonical labels are sorted, without duplicates, and have a source', () =>
   assert.deepEqual(canonicalLabels(['b=2', 'unspec:a=1', 'b=2', 'a=1']), ['unspec:a=1', 'unspec:b=2']);
 });
 
-test('parsing a formatted label returns the same label', () => {
+test('parsing a formatted label returns the same label', async () => {
   const text = fc.string({ unit: 'grapheme', minLength: 1, maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom('container', 'weir', 'unspec'), text, text, (source, key, value) => {
       fc.pre(!/[=\s\p{Cc}]/u.test(key));
       assert.deepEqual(parseLabel(formatLabel({ source, key, value })), { source, key, value });

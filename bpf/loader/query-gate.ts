@@ -1,7 +1,6 @@
 /** Attaches the program that keeps the DNS queries of waiting containers from Docker's server (bpf/gate.bpf.c). */
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { Disposables } from '../../base/core/index.ts';
 import { BpfObject, closeFd, openCgroupRoot, requireBpffs, unpin } from '../../base/kernel/index.ts';
 import { GATE_ELF } from '../object-files.ts';
 import { attachPinned, isAttached } from './cgroup-links.ts';
@@ -17,7 +16,7 @@ function word(value: number): Buffer {
 }
 
 /** Loads the program and opens the root cgroup. Throws if the kernel has no BTF, or that cgroup is out of reach. */
-function openGate(opened: Disposables): { object: BpfObject; group: number } {
+function openGate(opened: DisposableStack): { object: BpfObject; group: number } {
   const object = BpfObject.load(readFileSync(GATE_ELF), { name: 'weir_gate' });
   opened.use({ [Symbol.dispose]: () => object.close() });
   const group = openCgroupRoot();
@@ -27,7 +26,7 @@ function openGate(opened: Disposables): { object: BpfObject; group: number } {
 
 /** Throws if `attachQueryGate` cannot work on this host. It attaches nothing. */
 export function probeQueryGate(): void {
-  using opened = new Disposables();
+  using opened = new DisposableStack();
   openGate(opened);
 }
 
@@ -37,7 +36,7 @@ export function probeQueryGate(): void {
  */
 export function attachQueryGate(bpffs: string, admitted: number, exempt: readonly string[]): void {
   requireBpffs(bpffs);
-  using opened = new Disposables();
+  using opened = new DisposableStack();
   const { object, group } = openGate(opened);
   object.map('weir_gate_host').update(word(statSync('/proc/self/ns/net').ino), word(admitted));
   for (const name of exempt)

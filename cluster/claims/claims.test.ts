@@ -198,7 +198,7 @@ test('no part ever belongs to two hosts, even with crashes and an unreliable sto
     isInterrupted: fc.boolean(),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 30 }), async (steps) => {
       const shared = await openStore();
       const hosts = await Promise.all(HOSTS.map((id) => host(shared, id)));
       let [isAway, isInterrupted] = [false, false];

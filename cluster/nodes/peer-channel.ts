@@ -73,14 +73,13 @@ export class PeerChannel {
   private constructor(options: PeerChannelOptions, key: string) {
     this.#options = options;
     this.#privateKey = createPrivateKey(key);
-    this.publicKey = createPublicKey(key).export({ type: 'spki', format: 'pem' }).toString();
+    this.publicKey = createPublicKey(key).export({ type: 'spki', format: 'pem' });
   }
 
   /** Creates the key of this host, if it has none. */
   static async open(options: PeerChannelOptions): Promise<PeerChannel> {
     const known = (await options.local.get(KEY))?.value as string | undefined;
-    const key =
-      known ?? generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
+    const key = known ?? generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
     if (known === undefined) await options.local.put(KEY, key);
     return new PeerChannel(options, key);
   }

@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events';
 
 /**
  * Runs a task with a signal that aborts after `ms`, or with `parent`. Does not use AbortSignal.timeout and
- * AbortSignal.any: in Node 20 they may be garbage-collected before they fire, and they do not keep the process alive.
+ * AbortSignal.any: their timer does not keep the process alive.
  */
 export async function withinMs<T>(
   ms: number,

@@ -8,7 +8,7 @@
  * firewall a name for its addresses. "Exemptions" are the addresses that no list may block, such as the host's gateway
  * (exemptions.ts).
  */
-import { type api, Disposables, UserError } from '../../base/core/index.ts';
+import { type api, UserError } from '../../base/core/index.ts';
 import { lockoutError, sessionConnections, type SshConnection } from '../../base/kernel/index.ts';
 import { EXEMPT } from '../names/index.ts';
 import { bootSeconds, expiryField, untilAfter } from './boot-time.ts';
@@ -254,7 +254,7 @@ export class BlockLists {
   async #change(list: string, options: ChangeOptions & UpdateOptions, edit: Edit): Promise<api.BlockChange> {
     requireName(list);
     let result: Omit<api.BlockChange, 'list' | 'entries'> = { added: 0, removed: 0, warnings: [] };
-    using held = new Disposables();
+    using held = new DisposableStack();
     const change = async (former: List, exemptions: Exemptions): Promise<List> => {
       const { next, warnings } = await edit(former, exemptions);
       requireSameKind(list, former, next);

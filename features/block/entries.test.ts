@@ -61,7 +61,7 @@ const normal = (model: Model): Model =>
 const read = (entries: Entries): Model =>
   Array.from(entries, ([prefix, until]) => [prefixText(prefix), until]);
 
-test('sets of entries behave as maps from a prefix to its latest time', () => {
+test('sets of entries behave as maps from a prefix to its latest time', async () => {
   const check = (a: Model, b: Model): void => {
     const [own, other, model] = [build(a), build(b), normal(a)];
     const rest = model.filter(([text]) => untilIn(b, text) === 0);
@@ -92,7 +92,7 @@ test('sets of entries behave as maps from a prefix to its latest time', () => {
     assert.equal(own.addresses, model.filter(([text]) => !text.includes('/')).length);
     assert.equal(own.firstExpiry, Math.min(FOREVER, ...model.map(([, until]) => until)));
   };
-  fc.assert(fc.property(models, models, check), { numRuns: 150 });
+  await fc.assert(fc.property(models, models, check), { numRuns: 150 });
 });
 
 test('many entries in any order are all kept', () => {

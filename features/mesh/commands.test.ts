@@ -44,7 +44,10 @@ test('connect gives both clusters a record with a new secret', async (context) =
 test('the same connect twice at once connects once', async (context) => {
   const [eu, us] = await pair(context);
   const results = await Promise.all([connect(us, eu), connect(us, eu)]);
-  assert.deepEqual(results.toSorted(), [false, true]);
+  assert.deepEqual(
+    results.toSorted((a, b) => Number(a) - Number(b)),
+    [false, true],
+  );
   assert.equal(await connect(eu, us), false);
   assert.equal(eu.settings.peers.get('us')?.secret, us.settings.peers.get('eu')?.secret);
 });

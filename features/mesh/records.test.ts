@@ -89,7 +89,7 @@ test('a host needs an address, and its problem is one short line', () => {
   );
 });
 
-test('no value makes a check throw, and a checked record passes again from the local copy', () => {
+test('no value makes a check throw, and a checked record passes again from the local copy', async () => {
   const fields = fc.constantFrom(
     'name',
     'labels',
@@ -107,7 +107,7 @@ test('no value makes a check throw, and a checked record passes again from the l
       assert.equal(JSON.stringify(read(JSON.parse(JSON.stringify(record)))), JSON.stringify(record));
     if (host !== undefined) assert.deepEqual(readHost('one', host), host);
   });
-  fc.assert(property, { numRuns: 1_000 });
+  await fc.assert(property, { numRuns: 1_000 });
 });
 
 function openCatalog() {

@@ -68,7 +68,7 @@ test('equal indexes are distinct when they are read, and after hosts have repair
     before.peers.map(({ index }) => index),
     [1, 125, 126, 124],
   );
-  await Promise.all([repairIndexes(store), repairIndexes((await hostOf(context)).store)]);
+  await Promise.all([repairIndexes(store), hostOf(context).then((other) => repairIndexes(other.store))]);
   assert.deepEqual(await storedIndexes(store), [1, 125, 126, 124]);
   assert.deepEqual(await registry.read(), before);
   assert.match(findOverlaps(before.peers[0]!, before.peers).join(), /overlaps that of cluster b/);

@@ -4,7 +4,6 @@ import { covers, INTERNET, isDnsEntry, isInternet, isWide, NOTHING } from './ent
 import type { PolicyView } from './policy-view.ts';
 import {
   DIRECTIONS,
-  groupBy,
   type Known,
   type Line,
   lineKey,
@@ -65,7 +64,7 @@ export function additions(
   { isUnattended, isShown }: Options,
 ): Additions {
   const result: Additions = { lines: [], late: [], notes: [] };
-  const byList = groupBy(new Map(wanted.map((line) => [lineKey(line), line])).values(), listKey);
+  const byList = Map.groupBy(new Map(wanted.map((line) => [lineKey(line), line])).values(), listKey);
   const enforcedProjects = new Set(
     view.protection.lines.filter(isLearned).map(({ selector }) => selectorKey(projectSelector(selector))),
   );
@@ -90,7 +89,7 @@ export function additions(
     if (added.length === 0 && !wasEnforced)
       result.lines.push({ selector, direction, action: 'allow', entry: NOTHING });
   };
-  for (const replicas of groupBy(known, ({ selector }) => selectorKey(selector)).values())
+  for (const replicas of Map.groupBy(known, ({ selector }) => selectorKey(selector)).values())
     for (const direction of DIRECTIONS) {
       const { selector } = replicas[0]!;
       if (!replicas.every((each) => view.hasOwnRules(each, direction))) add(selector, direction);

@@ -4,7 +4,7 @@ import { parseItem, splitItem } from '../../policy/index.ts';
 import { hasPort, isPing, NOTHING } from './entries.ts';
 import { listedSelector } from './gaps.ts';
 import { portRanges } from './port-ranges.ts';
-import { findScope, groupBy, includes, type Line, type Protection, selectorName } from './protection.ts';
+import { findScope, includes, type Line, type Protection, selectorName } from './protection.ts';
 
 const EVERYBODY = ['world', 'all'];
 
@@ -46,7 +46,7 @@ export function closingPorts(
     const [was, is] = [before, after].map(({ scopes }) => findScope(scopes, labels)?.state === 'enforced');
     if (container.ports.length === 0 || was === true || is !== true || !isManaged(container)) return [];
     const lines = ingress.filter(({ selector }) => includes(selector, labels));
-    const byClients = groupBy(container.ports, (port) => {
+    const byClients = Map.groupBy(container.ports, (port) => {
       const clients = clientsAt(lines, port);
       const isLocal = /^(127\.|::1$)/.test(port.address) && clients.includes('host');
       return isLocal || clients.some((peer) => EVERYBODY.includes(peer)) ? 'all' : clients.join(', ');

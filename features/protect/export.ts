@@ -6,7 +6,6 @@ import { isPing, isUnchecked, NOTHING, toLabelEntries } from './entries.ts';
 import {
   DIRECTIONS,
   findScope,
-  groupBy,
   type Line,
   type Protection,
   selectorKey,
@@ -26,7 +25,7 @@ export function exportLabels({ scopes, lines }: Protection): Omit<api.Protection
       : `${selectorName(line.selector)}: the labels lack ${line.entry}, ${reason}`;
   });
   const own = enforced.filter(({ action }) => action !== 'extend');
-  const containers = Array.from(groupBy(own, ({ selector }) => selectorKey(selector)).values(), (all) => {
+  const containers = Array.from(Map.groupBy(own, ({ selector }) => selectorKey(selector)).values(), (all) => {
     const { selector } = all[0]!;
     const named = namedBy(
       selectorName(selector),

@@ -12,7 +12,6 @@ import { ALL_LOOKUPS, INTERNET, isDnsEntry, isInInternet, isPublicPeer } from '.
 import type { PolicyView } from './policy-view.ts';
 import {
   DIRECTIONS,
-  groupBy,
   hasPlainName,
   type Line,
   type Selector,
@@ -71,7 +70,7 @@ export function* learn(
   { sinceOf, isExact = false }: LearnOptions,
 ): Steps<Learned> {
   const [learned, kept] = [{ lines: [], notes: [] } as Learned, [] as SeenConnection[][]];
-  const lookups = groupBy(all.lookups, ({ client }) => client);
+  const lookups = Map.groupBy(all.lookups, ({ client }) => client);
   const [patterns, offers] = [new Map<string, Summary['patterns']>(), new Set<string>()];
   const allow = (
     selector: Selector,
@@ -90,7 +89,7 @@ export function* learn(
       learned.lines.push(withPattern(line, patterns.get(selectorKey(selector)), offers));
     }
   };
-  for (const [id, connections] of groupBy(all.seen, serviceId)) {
+  for (const [id, connections] of Map.groupBy(all.seen, serviceId)) {
     const { selector } = connections[0]!;
     const since = sinceOf(selector);
     const isRecent = ({ lastSeen }: { lastSeen: number }): boolean => lastSeen >= since;

@@ -16,7 +16,6 @@ import { learn } from './learn.ts';
 import type { PolicyView } from './policy-view.ts';
 import {
   findScope,
-  groupBy,
   includes,
   isEverything,
   isPassing,
@@ -128,7 +127,7 @@ function knownContainers({ scopes }: Protection, { members, seen }: Facts): Know
     return isProtectable(named) && !isSandbox ? { ...member, selector: named.selector } : [];
   });
   const isRunning = new Set(members.map(({ name, labels }) => serviceId(namedBy(name, labels))));
-  const ended = [...groupBy(seen.seen, serviceId)].flatMap(([id, connections]) => {
+  const ended = [...Map.groupBy(seen.seen, serviceId)].flatMap(([id, connections]) => {
     const named = connections[0]!;
     if (isRunning.has(id) || !isProtectable(named) || isPassing(named)) return [];
     const scope = findScope(scopes, named.selector);

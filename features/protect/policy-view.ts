@@ -17,7 +17,7 @@ import {
   withDeniedNames,
 } from '../../policy/index.ts';
 import { cutNames } from '../ps/index.ts';
-import { groupBy, type Line, listKey, type Member, type Protection, type Selector } from './protection.ts';
+import { type Line, listKey, type Member, type Protection, type Selector } from './protection.ts';
 import { readProtection } from './stored-rules.ts';
 
 export interface ViewSources {
@@ -45,7 +45,7 @@ export class PolicyView {
     this.#sources = sources;
     this.protection = readProtection(rules);
     const { lines } = this.protection;
-    this.#lists = groupBy(lines, listKey);
+    this.#lists = Map.groupBy(lines, listKey);
     this.dismissed = new Set(
       lines.filter(({ action }) => action === 'deny' || action === 'ignore').map((line) => line.decision),
     );

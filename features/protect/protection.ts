@@ -105,16 +105,6 @@ export function lineKey(line: Line): string {
   return `${listKey(line)} ${line.entry}`;
 }
 
-/** Works like `Map.groupBy`, which Node.js 20 lacks. */
-export function groupBy<Item>(items: Iterable<Item>, keyOf: (item: Item) => string): Map<string, Item[]> {
-  const groups = new Map<string, Item[]>();
-  for (const item of items) {
-    const key = keyOf(item);
-    if (groups.get(key)?.push(item) === undefined) groups.set(key, [item]);
-  }
-  return groups;
-}
-
 export function scopeView({ selector, ...scope }: Scope): api.ProtectedScope {
   return { name: selectorName(selector), ...scope };
 }

@@ -32,7 +32,6 @@ import { covers, INTERNET, isDnsEntry, isInternet, isPing, isUnchecked, isWide, 
 import {
   DIRECTIONS,
   findScope,
-  groupBy,
   includes,
   type Line,
   listKey,
@@ -104,7 +103,7 @@ export function withProtection(
 ): Rule[] {
   const own = [
     ...scopes.flatMap((scope) => scopeRules(scope, scopes, surroundings)),
-    ...Array.from(groupBy(lines, listKey).values(), (list) => knownListRule(list, scopes, surroundings)),
+    ...Array.from(Map.groupBy(lines, listKey).values(), (list) => knownListRule(list, scopes, surroundings)),
   ];
   // Other hosts parse the rules, so none may be stored that they would refuse.
   const parsed = own.length === 0 ? [] : parsePolicy(JSON.stringify(own), 'the rules of weir protect');

@@ -8,7 +8,7 @@ import { isPeerName, splitItem } from '../../policy/index.ts';
 import { matchesOtherOwners } from '../secrets/index.ts';
 import { listedSelector } from './gaps.ts';
 import { type PortRange, portRanges } from './port-ranges.ts';
-import { groupBy, includes, type Line, listKey, selectorName } from './protection.ts';
+import { includes, type Line, listKey, selectorName } from './protection.ts';
 
 /** This many names or ports stand for their kind. */
 const MIN_SEEN = 3;
@@ -31,7 +31,7 @@ export interface Pattern {
 export function findPatterns(names: Iterable<string>): Map<string, Pattern> {
   const numbered = [...new Set(names)].filter((name) => /^[^.]*\d[^.]*\./.test(name) && isPeerName(name));
   const patterns = new Map<string, Pattern>();
-  for (const [text, group] of groupBy(numbered, (name) => name.replace(/^[^.]*/, '*'))) {
+  for (const [text, group] of Map.groupBy(numbered, (name) => name.replace(/^[^.]*/, '*'))) {
     if (group.length < MIN_SEEN || !text.slice(2).includes('.')) continue;
     const reason = `it has used ${group.length} names such as ${group.toSorted()[0]}`;
     const pattern = { text, reason, isShared: matchesOtherOwners(text) || SHARED.test(text) };
@@ -74,7 +74,7 @@ export function withRanges(lines: readonly Line[], containers: readonly api.List
     return range && !/[@=]/.test(peer) ? `${peer}:${range.first}-${range.last}/${protocol}` : undefined;
   };
   if (servers.length === 0) return [...lines];
-  const groups = groupBy(lines, (line) => `${listKey(line)} ${rangeEntry(line) ?? line.entry}`);
+  const groups = Map.groupBy(lines, (line) => `${listKey(line)} ${rangeEntry(line) ?? line.entry}`);
   return [...groups.values()].flatMap((group) => {
     const [entry, count] = [rangeEntry(group[0]!), new Set(group.map((line) => line.entry)).size];
     if (entry === undefined || count < MIN_SEEN) return group;

@@ -163,7 +163,7 @@ test('certificates and keys that TLS cannot use are refused', () => {
     [{ ...own, key: keyPair().key }, /does not belong/],
     [{ ...own, key: own.certificate }, /no private key/],
     [{ ...own, key: own.key.slice(0, 50) }, /--key is damaged/],
-    [{ ...own, key: String(createPrivateKey(own.key).export(encryption)) }, /passphrase/],
+    [{ ...own, key: createPrivateKey(own.key).export(encryption) }, /passphrase/],
     [keyPair('rsa:1024'), /too weak/],
     [{ authority: own.key }, /--ca contains no certificate/],
     [{ authority: own.certificate + own.certificate.slice(0, 200) }, /certificate 2 of --ca is damaged/],
@@ -227,6 +227,6 @@ test('a new certificate keeps the authority, and a key that cannot sign in TLS i
   const [first, second] = [keyPair(), keyPair()];
   const authority = first.certificate;
   assert.deepEqual(make(second, make({ ...first, authority })), { name: 'key', ...second, authority });
-  const key = String(generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' }));
+  const key = generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
   assert.match(refusal({ ...first, key }), /too weak/);
 });

@@ -39,7 +39,7 @@ export function parseKeyPair(certificateText: string, keyText: string): { certif
     );
   return {
     certificate: [leaf, ...chain.filter((other) => other !== leaf)].join(''),
-    key: String(key.export({ type: 'pkcs8', format: 'pem' })),
+    key: key.export({ type: 'pkcs8', format: 'pem' }),
   };
 }
 

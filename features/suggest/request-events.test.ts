@@ -203,7 +203,7 @@ longTest('a large tree of paths gets a limited number of rules, and does not wid
   );
 });
 
-test('suggested rules can be imported and allow every request that was seen, whatever its text', () => {
+test('suggested rules can be imported and allow every request that was seen, whatever its text', async () => {
   const segment = fc.oneof(
     fc.constantFrom(
       '',
@@ -229,7 +229,7 @@ test('suggested rules can be imported and allow every request that was seen, wha
     .map(([method, segments]) => `${method} /${segments.join('/')}`)
     .filter((text) => pathProblem(text) === undefined && !/[/\\;]\.([/\\;?]|$)/.test(text));
   const check = (lines: string[]): void => expectExact(suggestedFor(lines.map(http)), lines.map(http), []);
-  fc.assert(fc.property(fc.array(line, { minLength: 1, maxLength: 30, size: 'max' }), check), {
+  await fc.assert(fc.property(fc.array(line, { minLength: 1, maxLength: 30, size: 'max' }), check), {
     numRuns: sized(4, 20),
   });
 });

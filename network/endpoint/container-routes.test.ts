@@ -12,9 +12,9 @@ test('splits a prefix to exclude addresses', () => {
   assert.equal(cutOut('10.210.0.0/16', ['10.210.0.5']).length, 16);
 });
 
-test('the remaining prefixes contain every other address exactly once', () => {
+test('the remaining prefixes contain every other address exactly once', async () => {
   const octet = fc.integer({ min: 0, max: 255 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(octet, { maxLength: 20 }), octet, (cut, candidate) => {
       const addresses = cut.map((last) => `10.0.0.${last}`);
       const left = cutOut('10.0.0.0/24', addresses).map(parseCidr);

@@ -14,7 +14,6 @@
 import {
   Changes,
   describeError,
-  Disposables,
   ExtensionPoint,
   HostError,
   isSameJson,
@@ -102,7 +101,7 @@ export class PolicyRepository {
    * an SSH connection. Resources that a listener adds to `held` are disposed of when the change ends.
    */
   readonly onCheck = new Listeners<
-    [before: readonly Rule[], after: readonly Rule[], held: Disposables],
+    [before: readonly Rule[], after: readonly Rule[], held: DisposableStack],
     Promise<void>
   >();
   /** Called like `onCheck`, but also for a change with `force`. */
@@ -338,12 +337,12 @@ export class PolicyRepository {
 
   async #change(plan: Plan, { force = false, rollbackSeconds }: ChangeOptions): Promise<Changed> {
     let count = 0;
-    using attempts = new Disposables();
-    let held: Disposables | undefined;
+    using attempts = new DisposableStack();
+    let held: DisposableStack | undefined;
     const { revision } = await this.update(async (current) => {
       // The step is repeated if another host has changed the policy meanwhile.
       held?.[Symbol.dispose]();
-      held = attempts.use(new Disposables());
+      held = attempts.use(new DisposableStack());
       if (rollbackSeconds === undefined) await this.pending.requireNone(current);
       const { rules, ...planned } = plan(current.rules, current.revision);
       await pauseIfMany(rules);

@@ -100,7 +100,7 @@ function compare(host: Host, model: Model): void {
 
 test('the datapath always has the usable backends of all services', async () => {
   await fc.assert(
-    fc.asyncProperty(steps, async (taken) => {
+    fc.property(steps, async (taken) => {
       const [host, model] = [await serviceHost(), new Model()];
       for (const step of taken) {
         await take(host, model, step);

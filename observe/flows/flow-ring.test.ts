@@ -3,7 +3,7 @@ import test from 'node:test';
 import * as fc from '../../base/core/random.test-support.ts';
 import { TextCells } from './flow-ring.ts';
 
-test('each cell returns its last text, of any length and with any characters', () => {
+test('each cell returns its last text, of any length and with any characters', async () => {
   const text = fc.oneof(
     fc.constant(undefined),
     fc.string({ unit: fc.anyCharacter }),
@@ -19,5 +19,5 @@ test('each cell returns its last text, of any length and with any characters', (
       expected,
     );
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

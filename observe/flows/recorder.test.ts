@@ -136,10 +136,10 @@ function variantsOf<E>(sample: E, others: { [K in keyof E]-?: E[K][] }): fc.Arbi
   return fc.shuffledSubarray(all, { minLength: 2, maxLength: 12 });
 }
 
-function expectOwnFlows<E extends FlowEvent | RequestEvent>(
+async function expectOwnFlows<E extends FlowEvent | RequestEvent>(
   events: fc.Arbitrary<E[]>,
   flowOf: (event: E) => api.Flow,
-): void {
+): Promise<void> {
   const property = fc.property(events, (batch) => {
     const { send, log } = open();
     send(...batch);
@@ -148,7 +148,7 @@ function expectOwnFlows<E extends FlowEvent | RequestEvent>(
       batch.map((event) => ({ ...flowOf(event), node: 'one' })),
     );
   });
-  fc.assert(property, { numRuns: sized(60, 300) });
+  await fc.assert(property, { numRuns: sized(60, 300) });
 }
 
 const OTHER_ENDS = {
@@ -168,7 +168,7 @@ const OTHER_ENDS = {
   },
 };
 
-test('a packet keeps all its own values among similar ones', () => {
+test('a packet keeps all its own values among similar ones', async () => {
   for (const protocol of [6, 1]) {
     const events = variantsOf(sampleEvent({ protocol, pid: 7, command: 'curl' }), {
       ...{
@@ -201,11 +201,11 @@ test('a packet keeps all its own values among similar ones', () => {
         domain: ['a.test'],
       },
     });
-    expectOwnFlows(events, (event) => enrich(event, sampleNames));
+    await expectOwnFlows(events, (event) => enrich(event, sampleNames));
   }
 });
 
-test('a request keeps all its own values among similar ones', () => {
+test('a request keeps all its own values among similar ones', async () => {
   const http = { kind: 'http' as const, method: 'GET', path: '/public/a', host: 'web', headers: [] };
   const kafka = { kind: 'kafka' as const, apiKey: 0, apiVersion: 9, clientID: 'app', topics: ['in'] };
   const request: RequestEvent['request'][] = [
@@ -232,7 +232,7 @@ test('a request keeps all its own values among similar ones', () => {
     verdict: ['denied'],
     direction: ['egress'],
   });
-  expectOwnFlows(events, (event) => requestFlow(event, sampleNames));
+  await expectOwnFlows(events, (event) => requestFlow(event, sampleNames));
 });
 
 test('a flow that is read late has the names of its own time', () => {

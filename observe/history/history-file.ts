@@ -52,10 +52,10 @@ async function unpack(packed: Buffer): Promise<Buffer> {
 
 /**
  * Frees the memory of a large buffer at once. V8 collects the whole heap when the memory of buffers has grown by a
- * certain amount, which would happen every few files. It does nothing on Node.js 20, which lacks `transfer`.
+ * certain amount, which would happen every few files.
  */
-export function free(memory: ArrayBufferLike & { transfer?: (length: number) => unknown }): void {
-  if (memory.byteLength >= LARGE_BYTES) memory.transfer?.(0);
+export function free(memory: ArrayBufferLike): void {
+  if (memory.byteLength >= LARGE_BYTES && memory instanceof ArrayBuffer) memory.transfer(0);
 }
 
 /**

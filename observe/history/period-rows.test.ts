@@ -47,7 +47,7 @@ const byKey = (table: EdgeTable): Map<string, Row> => new Map(table.rows().map((
 
 test('the files of periods with any edges add up to the totals and the newest flows of their rows', async (t) => {
   const absent = fc.uniqueArray(fc.nat(59), { maxLength: 50, size: 'max' });
-  const periods = fc.sample(absent, 12).map((left, at) => {
+  const periods = (await fc.sample(absent, { numRuns: 12 })).map((left, at) => {
     const edges = Array.from({ length: 60 }, (_, edge) => edge).filter((edge) => !left.includes(edge));
     return rowsOf(edges, (at * 5) % 12);
   });

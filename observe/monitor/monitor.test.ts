@@ -100,9 +100,9 @@ test('a full queue drops events and reports their number at the gap', () => {
   assert.deepEqual(received, [0, 1, 2, 'lost 3', 6]);
 });
 
-test('for any stalls of a client, received plus lost events equal published events, in order', () => {
+test('for any stalls of a client, received plus lost events equal published events, in order', async () => {
   const anyStep = fc.oneof(fc.constant('event' as const), fc.integer({ min: 1, max: 5 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 200 }), fc.integer({ min: 0, max: 8 }), (steps, limit) => {
       const monitor = new Monitor(sampleNames);
       const client = slowClient(2);

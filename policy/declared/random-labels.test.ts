@@ -127,7 +127,7 @@ function withQuic(item: EgressItem): EgressItem[] {
   return item.toFQDNs && isOfWeb ? [item, { ...item, toPorts }] : [item];
 }
 
-test('random lists in labels give the verdicts of the rules that they stand for', () => {
+test('random lists in labels give the verdicts of the rules that they stand for', async () => {
   const property = fc.property(lists, (written) => {
     const { 'egress-deny': denied, ...allowed } = written;
     const { ingress, egress } = allowed;
@@ -160,5 +160,5 @@ test('random lists in labels give the verdicts of the rules that they stand for'
         );
       }
   });
-  fc.assert(property, { numRuns: sized(60, 600) });
+  await fc.assert(property, { numRuns: sized(60, 600) });
 });

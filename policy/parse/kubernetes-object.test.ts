@@ -291,8 +291,8 @@ test('an import replaces all rules of an object with the same kind, network and 
   assert.deepEqual(merged[0], imported[0]);
 });
 
-test('parsing the result again changes nothing', () => {
-  fc.assert(
+test('parsing the result again changes nothing', async () => {
+  await fc.assert(
     fc.property(kubernetes.networkPolicies, (policies) => {
       const rules = parsePolicy(JSON.stringify(policies), 'f');
       assert.deepEqual(parsePolicy(JSON.stringify(rules), 'f'), rules);
@@ -303,8 +303,8 @@ test('parsing the result again changes nothing', () => {
   );
 });
 
-test('random changes in a policy object give rules or a one-line error', () => {
-  fc.assert(
+test('random changes in a policy object give rules or a one-line error', async () => {
+  await fc.assert(
     fc.property(kubernetes.networkPolicies, fc.anything(), fc.nat(), (policies, junk, at) => {
       for (const text of mutate(JSON.stringify(policies), junk, at)) parsesOrRejects(text);
     }),

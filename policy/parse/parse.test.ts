@@ -160,8 +160,8 @@ for (const [name, text, count] of SHAPES) {
   test(`parses ${name}`, () => assert.equal(parsePolicy(text, 'f').length, count));
 }
 
-test('parsing the result again changes nothing', () => {
-  fc.assert(
+test('parsing the result again changes nothing', async () => {
+  await fc.assert(
     fc.property(random.wholeRules, (texts) => {
       const rules = parsePolicy(JSON.stringify(texts), 'f');
       assert.deepEqual(parsePolicy(JSON.stringify(rules), 'f'), rules);
@@ -170,8 +170,8 @@ test('parsing the result again changes nothing', () => {
   );
 });
 
-test('JSON gives the same rules as YAML', () => {
-  fc.assert(
+test('JSON gives the same rules as YAML', async () => {
+  await fc.assert(
     fc.property(random.wholeRules, (texts) => {
       const text = JSON.stringify(texts);
       // With a comment the text is not JSON and goes through the YAML parser.
@@ -181,22 +181,22 @@ test('JSON gives the same rules as YAML', () => {
   );
 });
 
-test('random texts give rules or a one-line error', () => {
+test('random texts give rules or a one-line error', async () => {
   const marks = ['[', ']', '{', '}', ',', ':', '-', ' ', '\n', '\t', '"', "'"];
   const yaml = ['&a', '*a', '!', '!!set', '|', '>', '?', '%', '#', '---', '<<'];
   const words = ['endpointSelector', 'ingress', 'toPorts', 'ports', 'port', '80', 'null'];
   const pieces = fc.constantFrom(...marks, ...yaml, ...words, '\u0000', '\u2028', '😀');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(pieces, { maxLength: 40 }), (parts) => parsesOrRejects(parts.join(''))),
     { numRuns: sized(125, 1250) },
   );
-  fc.assert(fc.property(fc.string({ unit: fc.anyCharacter }), parsesOrRejects), {
+  await fc.assert(fc.property(fc.string({ unit: fc.anyCharacter }), parsesOrRejects), {
     numRuns: sized(100, 1000),
   });
 });
 
-test('random changes in a policy give rules or a one-line error', () => {
-  fc.assert(
+test('random changes in a policy give rules or a one-line error', async () => {
+  await fc.assert(
     fc.property(random.wholeRules, fc.anything(), fc.nat(), (rules, junk, at) => {
       for (const text of mutate(JSON.stringify(rules), junk, at)) parsesOrRejects(text);
     }),

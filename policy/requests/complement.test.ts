@@ -11,7 +11,7 @@ function matches(pattern: string | undefined, value: string): boolean {
   return new RegExp(`^${pattern}$`).test(Buffer.from(value).toString('latin1'));
 }
 
-test('a value matches either a random pattern or its complement', () => {
+test('a value matches either a random pattern or its complement', async () => {
   const { choice } = fc.letrec<Record<'choice' | 'atom', string>>((tie) => ({
     atom: fc.oneof(
       { maxDepth: 1 },
@@ -33,7 +33,7 @@ test('a value matches either a random pattern or its complement', () => {
       assert.deepEqual([matches(patternToRe2(regex), text), matches(others, text)], [expected, !expected]);
     }
   });
-  fc.assert(property, { numRuns: sized(100, 300) });
+  await fc.assert(property, { numRuns: sized(100, 300) });
 });
 
 test('the complement of a literal value has all other values', () => {

@@ -96,7 +96,7 @@ test('a name stands for all its values, and a wildcard in a name matches no valu
   );
 });
 
-test('the words for any operations allow these, and no others', () => {
+test('the words for any operations allow these, and no others', async () => {
   const name = fc.string({
     unit: fc.oneof(fc.constantFrom(...Array.from('ab*|%/ ,.'), 'refs/'), fc.anyCharacter),
     minLength: 1,
@@ -108,7 +108,7 @@ test('the words for any operations allow these, and no others', () => {
       .map(([verb, start, rest]) => operation(verb, start + rest)),
     { minLength: 1, maxLength: 3 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(operations, operations, (own, others) => {
       fc.pre(!own.some((each) => each.includes('.+')));
       const rule = of(operationWords(own));

@@ -34,7 +34,7 @@ for (const [pattern, matching, others] of CASES) {
   });
 }
 
-test('random patterns match as in JavaScript, also after they are written again', () => {
+test('random patterns match as in JavaScript, also after they are written again', async () => {
   const value = fc.string({
     unit: fc.constantFrom(...Array.from('abAzZ09_-/.;: \t\v!~\x7fä')),
     maxLength: 2,
@@ -47,7 +47,7 @@ test('random patterns match as in JavaScript, also after they are written again'
       assert.equal(written.test(Buffer.from(each).toString('latin1')), matches(each), each);
     }
   });
-  fc.assert(property, { numRuns: sized(500, 2_000) });
+  await fc.assert(property, { numRuns: sized(500, 2_000) });
 });
 
 test('no pattern or literal matches a line break', () => {

@@ -287,7 +287,7 @@ const READINGS: [what: string, read: (path: string) => string, spelled?: RegExp]
 ];
 
 for (const [what, read, spelled] of READINGS)
-  test(`a path that passes a random pattern still matches after a server has ${what}`, () => {
+  test(`a path that passes a random pattern still matches after a server has ${what}`, async () => {
     let changed = 0;
     const property = fc.property(pathPattern, ({ text: path, matches, examples }) => {
       if (spelled?.test(path)) return;
@@ -297,16 +297,16 @@ for (const [what, read, spelled] of READINGS)
         changed++;
       }
     });
-    fc.assert(property, { numRuns: sized(250, 5_000) });
+    await fc.assert(property, { numRuns: sized(250, 5_000) });
     assert.ok(changed > 0, 'one-sided test');
   });
 
-test('a path that all servers read alike passes exactly the random patterns that match it', () => {
+test('a path that all servers read alike passes exactly the random patterns that match it', async () => {
   const property = fc.property(pathPattern, ({ text: path, matches, examples }) => {
     for (const sent of examples.filter((each) => /^(\/\w[\w.-]*)+$/.test(each)))
       assert.equal(matchesTarget({ path }, sent), matches(sent), sent);
   });
-  fc.assert(property, { numRuns: sized(150, 2_000) });
+  await fc.assert(property, { numRuns: sized(150, 2_000) });
 });
 
 test('the form for PCRE matches the same targets as the pattern', () => {

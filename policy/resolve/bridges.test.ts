@@ -79,7 +79,7 @@ const setups = fc.tuple(
 const flows = fc.array(random.flow, { minLength: 10, maxLength: 20 });
 const RUNS = { numRuns: sized(100, 3_000) };
 
-test('in an open direction only the built-in rules deny, whichever peers exist', () => {
+test('in an open direction only the built-in rules deny, whichever peers exist', async () => {
   const marks = (entries: PolicyEntry[]): PolicyEntry[] =>
     entries.filter(({ peer }) => peer === PEER_OPEN || peer === PEER_HIDDEN);
   const property = fc.property(setups, fc.array(random.peer), flows, (setup, others, tried) => {
@@ -94,10 +94,10 @@ test('in an open direction only the built-in rules deny, whichever peers exist',
         assert.ok(verdict === 'allow' || policy.rules[rule - 1]?.rule.isDefault);
       }
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });
 
-test('a hidden client passes only where every address does, and no rule denies the host', () => {
+test('a hidden client passes only where every address does, and no rule denies the host', async () => {
   const property = fc.property(setups, flows, (setup, tried) => {
     const { identities, entries } = onBridge(...setup);
     for (const { protocol, port } of tried) {
@@ -107,7 +107,7 @@ test('a hidden client passes only where every address does, and no rule denies t
       assert.notEqual(decide(entries, { ...query, peer: HOST }).reason, 181);
     }
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });
 
 test('a rule that only allows leaves its direction open', () => {

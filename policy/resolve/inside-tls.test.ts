@@ -31,7 +31,7 @@ function connect(rules: Rule[], names: string[], labels = ['weir:network=front']
   };
 }
 
-test('a request needs an item for its own name in each list, whichever names share the address', () => {
+test('a request needs an item for its own name in each list, whichever names share the address', async () => {
   const seen = new Set<string>();
   const property = fc.property(fc.tuple(list, list, list), fc.subarray(NAMES), (lists, names) => {
     const { labels, rules } = declare(lists);
@@ -48,7 +48,7 @@ test('a request needs an item for its own name in each list, whichever names sha
       seen.add(`${name} ${action}`);
     }
   });
-  fc.assert(property, { numRuns: sized(60, 300) });
+  await fc.assert(property, { numRuns: sized(60, 300) });
   assert.equal(seen.size, 5, 'one-sided test');
 });
 
@@ -65,7 +65,7 @@ function outcomeOf(filter: RequestFilter | undefined, name: string, names: strin
   return (filter.passthroughTo ?? []).every(isListed) ? treatment.action : 'refuse';
 }
 
-test('a shared filter treats the names of an address alike, and lets no other name pass in addition', () => {
+test('a shared filter treats the names of an address alike, and lets no other name pass in addition', async () => {
   const property = fc.property(fc.tuple(list, list, list), fc.subarray(NAMES), (lists, names) => {
     const { labels, rules } = declare(lists);
     const [own, shared] = [false, true].map((shares) => connect(rules, names, labels, shares)(443));
@@ -74,10 +74,10 @@ test('a shared filter treats the names of an address alike, and lets no other na
       if (names.includes(name) || after !== 'refuse') assert.equal(after, before, name);
     }
   });
-  fc.assert(property, { numRuns: sized(80, 500) });
+  await fc.assert(property, { numRuns: sized(80, 500) });
 });
 
-test('the addresses of all names of a label have one filter', () => {
+test('the addresses of all names of a label have one filter', async () => {
   const ofNames = fc.array(
     item.filter(({ peer, ports }) => peer !== 'world' && ports !== ':80'),
     { minLength: 1, maxLength: 4 },
@@ -89,7 +89,7 @@ test('the addresses of all names of a label have one filter', () => {
     );
     assert.equal(new Set(all.flatMap((each) => (each.isAllowed ? JSON.stringify(each.filter) : []))).size, 1);
   });
-  fc.assert(property, { numRuns: sized(40, 200) });
+  await fc.assert(property, { numRuns: sized(40, 200) });
 });
 
 function egress(...items: object[]): Rule[] {

@@ -36,14 +36,14 @@ function queriesOf(self: Peer, peer: Peer, context: PolicyContext): Omit<Query, 
   );
 }
 
-test('a connection needs the other rules and each restricting source that turns on default deny', () => {
+test('a connection needs the other rules and each restricting source that turns on default deny', async () => {
   const seen = { allowed: 0, restricted: 0 };
   const base = fc.oneof(fc.constant([]), random.rules);
   const policies = fc.tuple(base, random.rules, random.rules);
   const situation = fc.record({ subject: random.subject, context: random.context });
   const flows = fc.array(random.flow, { minLength: 1, maxLength: 6 });
   const peers = fc.array(random.peer, { minLength: 1, maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(policies, peers, flows, situation, (texts, models, packets, { subject, context }) => {
       const [base = [], ...layers] = texts.map(parse);
       const layered = layers.map((rules, at) => rules.map((rule) => ({ ...rule, layer: LAYERS[at]! })));

@@ -102,7 +102,7 @@ function needsAddress({ verdict, filter }: ReturnType<typeof treatment>[number],
   );
 }
 
-test('the peer of an address has the verdicts and filters of all its selectors, for random rules and names', () => {
+test('the peer of an address has the verdicts and filters of all its selectors, for random rules and names', async () => {
   const seen = new Set<string>();
   const property = fc.property(scenes, answers, (setup, resolved) => {
     const { self, policy, context } = compiled(setup);
@@ -146,7 +146,7 @@ test('the peer of an address has the verdicts and filters of all its selectors, 
       for (const { verdict, filter } of expected) seen.add(verdict).add(filter?.kind ?? 'direct');
     }
   });
-  fc.assert(property, { numRuns: sized(80, 3_000) });
+  await fc.assert(property, { numRuns: sized(80, 3_000) });
   const wanted = [
     'allow',
     'deny',

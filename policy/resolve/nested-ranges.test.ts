@@ -20,9 +20,9 @@ const range6 = fc
   .constantFrom('::/0', 'fd00::/8', 'fd00:1::/32', 'fd00:1::1/128', '2001:db8::/32')
   .map(parseCidr);
 
-test('returns exactly the ranges inside each range', () => {
+test('returns exactly the ranges inside each range', async () => {
   const ranges = fc.uniqueArray(fc.oneof(range, range6), { maxLength: 12, selector: (cidr) => cidr.text });
-  fc.assert(
+  await fc.assert(
     fc.property(ranges, (cidrs) => {
       const nested = nestedRanges(cidrs);
       for (const outer of cidrs) {

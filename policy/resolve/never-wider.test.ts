@@ -42,11 +42,11 @@ function gains(first: Map<string, Passage>, second: Map<string, Passage>, isExce
   });
 }
 
-function assertNeverWider<T>(
+async function assertNeverWider<T>(
   additions: fc.Arbitrary<T>,
   change: (setup: Setup, added: T) => Change,
   isExcepted?: Exception,
-): void {
+): Promise<void> {
   let narrowed = 0;
   const property = fc.property(setups, additions, (setup, added) => {
     const [from, to] = change(setup, added);
@@ -54,33 +54,33 @@ function assertNeverWider<T>(
     assert.deepEqual(gains(before, after, isExcepted), []);
     if (gains(after, before).length > 0) narrowed++;
   });
-  fc.assert(property, { numRuns: sized(25, 500) });
+  await fc.assert(property, { numRuns: sized(25, 500) });
   assert.ok(narrowed > 0, 'no change has had an effect');
 }
 
-test('no import widens a sandbox', () => {
-  assertNeverWider(random.wholeRules, (setup, imported) => {
+test('no import widens a sandbox', async () => {
+  await assertNeverWider(random.wholeRules, (setup, imported) => {
     const [, sandbox] = addingLabel({ ...setup, mode: 'on', imported: [] }, ONLY_LABELS);
     return [sandbox, { ...sandbox, imported }];
   });
 });
 
-test('no imported deny rule widens anything', () => {
-  assertNeverWider(random.denyingRule, (setup, rule) => [
+test('no imported deny rule widens anything', async () => {
+  await assertNeverWider(random.denyingRule, (setup, rule) => [
     setup,
     { ...setup, imported: [rule, ...setup.imported] },
   ]);
 });
 
-test('no entry of weir.egress-deny widens anything', () => {
-  assertNeverWider(denial, (setup, added) => [setup, { ...setup, labels: [...setup.labels, added] }]);
+test('no entry of weir.egress-deny widens anything', async () => {
+  await assertNeverWider(denial, (setup, added) => [setup, { ...setup, labels: [...setup.labels, added] }]);
 });
 
-test('no list of an image or a guest widens anything', () => {
-  assertNeverWider(limit, addingLabel);
+test('no list of an image or a guest widens anything', async () => {
+  await assertNeverWider(limit, addingLabel);
 });
 
-test('no option of inspection widens anything', () => {
+test('no option of inspection widens anything', async () => {
   // A port carries one protocol. If rules allow both TLS and plain requests on 443 or 8443, inspection chooses TLS.
   const choosesProtocol: Exception = (before, after) =>
     ((before.kind ?? 'tls') !== 'tls' && after.kind === 'tls') || choosesOther(before, after);
@@ -91,20 +91,20 @@ test('no option of inspection widens anything', () => {
       added.includes('except') && /terminatingTLS|mismatch/.test(JSON.stringify(rule));
     return addingLabel({ ...setup, imported: setup.imported.filter((rule) => !isLeftOut(rule)) }, added);
   };
-  assertNeverWider(inspection, change, choosesProtocol);
+  await assertNeverWider(inspection, change, choosesProtocol);
 });
 
-test('weir.only-labels, which an image can have, widens nothing', () => {
+test('weir.only-labels, which an image can have, widens nothing', async () => {
   // These imports have no rules on requests. Such an allow also chooses the protocol of its port, which ends with it.
-  assertNeverWider(
+  await assertNeverWider(
     random.rulesWithAuthentication,
     (setup, imported) => addingLabel({ ...setup, imported }, ONLY_LABELS),
     choosesOther,
   );
 });
 
-test('no list of a network widens anything, unless it names a metadata service', () => {
-  assertNeverWider(
+test('no list of a network widens anything, unless it names a metadata service', async () => {
+  await assertNeverWider(
     egress.filter((text) => !text.includes('169.254.')),
     (setup, network) => [
       { ...setup, network: undefined },
@@ -113,7 +113,7 @@ test('no list of a network widens anything, unless it names a metadata service',
   );
 });
 
-test('no rule lets Kafka reach a denied port of a name', () => {
+test('no rule lets Kafka reach a denied port of a name', async () => {
   const allowing = fc.constantFrom('a.io', '**.io', '*', 'world', '203.0.113.0/24');
   const property = fc.property(setups, allowing, fc.constantFrom(22, 80, 443, 8443), (setup, peer, port) => {
     const [, allowed] = addingLabel(setup, `container:weir.egress=${peer}:${port} produce`);
@@ -121,7 +121,7 @@ test('no rule lets Kafka reach a denied port of a name', () => {
     const { traffic } = reach(denied).get(`egress 203.0.113.1 ${port}/6`)!;
     assert.ok(!traffic.includes('Kafka'), traffic.join());
   });
-  fc.assert(property, { numRuns: sized(25, 500) });
+  await fc.assert(property, { numRuns: sized(25, 500) });
 });
 
 // Random setups seldom have the following cases.

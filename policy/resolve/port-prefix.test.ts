@@ -8,9 +8,9 @@ test('a single port is one prefix, and so are all ports', () => {
   assert.deepEqual(portPrefixes(0, 65_535), [{ port: 0, bits: 0 }]);
 });
 
-test('at most 30 prefixes cover each port of a range exactly once, and no other port', () => {
+test('at most 30 prefixes cover each port of a range exactly once, and no other port', async () => {
   const port = fc.nat(65_535);
-  fc.assert(
+  await fc.assert(
     fc.property(port, port, fc.array(port, { maxLength: 20 }), (a, b, others) => {
       const [first, last] = [Math.min(a, b), Math.max(a, b)];
       const prefixes = portPrefixes(first, last);

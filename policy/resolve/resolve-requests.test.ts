@@ -28,7 +28,7 @@ const REQUESTS: Partial<PortRule>[] = [
 
 /** Random rules that mostly select every endpoint, with rules on requests and layers. */
 const rulesWithRequests = fc
-  .tuple(random.rules, random.rules, fc.infiniteStream(fc.nat(599)))
+  .tuple(random.rules, random.rules, fc.iterator(fc.nat(599)))
   .map(([some, more, numbers]) => {
     const pick = <T>(list: T[]): T => list[Number(numbers.next().value) % list.length] as T;
     const withRequests = (items: Item[] = []): Item[] =>
@@ -99,10 +99,10 @@ function expectedFilter(rules: Rule[], packet: ModelPacket, context: ModelContex
   };
 }
 
-test('lookups give the same filters as the model, whether peers are resolved together or one by one', () => {
+test('lookups give the same filters as the model, whether peers are resolved together or one by one', async () => {
   let filtered = 0;
   const peersOf = fc.array(random.peer, { minLength: 1, maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       rulesWithRequests,
       random.subject,

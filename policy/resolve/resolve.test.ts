@@ -40,10 +40,10 @@ function decider({ policy, subject, peers, context }: Situation): (packet: Model
   };
 }
 
-test('entries give the same verdicts as the model for random rules, peers and ports', () => {
+test('entries give the same verdicts as the model for random rules, peers and ports', async () => {
   let denied = 0;
   let allowed = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       random.rulesWithAuthentication,
       fc.array(random.peer, { minLength: 1, maxLength: 6 }),
@@ -75,8 +75,8 @@ test('entries give the same verdicts as the model for random rules, peers and po
   );
 });
 
-test('resolving peers one by one gives the same entries as resolving them together', () => {
-  fc.assert(
+test('resolving peers one by one gives the same entries as resolving them together', async () => {
+  await fc.assert(
     fc.property(
       random.rulesWithAuthentication,
       random.subject,
@@ -97,8 +97,8 @@ test('resolving peers one by one gives the same entries as resolving them togeth
   );
 });
 
-test('endpoints resolved one after the other have the same entries as each one alone', () => {
-  fc.assert(
+test('endpoints resolved one after the other have the same entries as each one alone', async () => {
+  await fc.assert(
     fc.property(
       fc.oneof({ weight: 4, arbitrary: random.rulesWithAuthentication }, random.wholeRules),
       fc.oneof(
@@ -159,8 +159,8 @@ for (const [direction, other] of [
     assert.deepEqual(resolveOne(closed).entries, []);
   });
 
-test('keys of entries are unique and canonical', () => {
-  fc.assert(
+test('keys of entries are unique and canonical', async () => {
+  await fc.assert(
     fc.property(random.rulesWithAuthentication, random.subject, (texts, subject) => {
       const policy = compile(parsePolicy(JSON.stringify(texts), 'random'));
       const identities = new Identities(policy.cidrs);

@@ -30,7 +30,7 @@ function named(selector: string, within?: string): Peer {
   return { id: 0x1ff_0000, labels: [], named: { selectors: [selector], within } };
 }
 
-test('a secret changes the verdict of no connection and no DNS query', () => {
+test('a secret changes the verdict of no connection and no DNS query', async () => {
   const seen = new Set<string>();
   const flows = fc.array(random.flow, { minLength: 8 });
   const subjects = random.subject.filter(({ kind }) => kind === 'endpoint');
@@ -61,7 +61,7 @@ test('a secret changes the verdict of no connection and no DNS query', () => {
       seen.add(verdict);
     }
   });
-  fc.assert(property, { numRuns: sized(30, 200) });
+  await fc.assert(property, { numRuns: sized(30, 200) });
   assert.equal(seen.size, 2, 'one-sided test');
 });
 

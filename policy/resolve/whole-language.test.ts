@@ -72,7 +72,7 @@ const scene = fc.record({
   asked: fc.array(fc.tuple(requests.httpRequest, requests.kafkaRequest), { minLength: 4, maxLength: 4 }),
 });
 
-test('connections and requests get the verdicts of the model, for random rules with names and rules on requests', () => {
+test('connections and requests get the verdicts of the model, for random rules with names and rules on requests', async () => {
   const seen = new Set<string>();
   const property = fc.property(scene, ({ texts, subject, peers, context, asked }) => {
     const rules = parsePolicy(JSON.stringify(texts), 'random');
@@ -104,6 +104,6 @@ test('connections and requests get the verdicts of the model, for random rules w
       }
     }
   });
-  fc.assert(property, { numRuns: sized(150, 1_500) });
+  await fc.assert(property, { numRuns: sized(150, 1_500) });
   assert.equal(seen.size, 2 * KINDS.length - 1, `one-sided test: ${[...seen].join()}`);
 });

@@ -164,7 +164,7 @@ test('the schema accepts each value that the parser lists for a field', () => {
   assert.ok(count > 30, `only ${count} values`);
 });
 
-test('the schema and the parser agree on documents with a changed, moved or missing value', () => {
+test('the schema and the parser agree on documents with a changed, moved or missing value', async () => {
   const scalar = fc.constantFrom(
     undefined,
     null,
@@ -192,7 +192,7 @@ test('the schema and the parser agree on documents with a changed, moved or miss
         return changed(document, path, kind ? foreign : value);
       return changed(document, [...parent, key], foreign);
     });
-  fc.assert(
+  await fc.assert(
     fc.property(mutation, (document) => assertAgreement(document ?? null)),
     { numRuns: sized(300, 30_000) },
   );

@@ -49,15 +49,15 @@ find_npm() {
   return 1
 }
 
-# need_node: puts the pinned Node.js first on the PATH. Without it, fails unless this machine has Node 20.17 or newer.
+# need_node: puts the pinned Node.js first on the PATH. Without it, fails unless this machine has Node 26 or newer.
 need_node() {
   if has_pinned_node; then
     [[ $PATH == "$pinned_node":* ]] || PATH=$pinned_node:$PATH
     return 0
   fi
   has node npm || fail "node and npm are not on the PATH" "run: sudo scripts/setup --no-docker"
-  node -e 'const [a, b] = process.versions.node.split(".").map(Number); process.exit(a > 20 || (a === 20 && b >= 17) ? 0 : 1)' ||
-    fail "Node $(node --version) is older than 20.17" "run: sudo scripts/setup --no-docker"
+  node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' ||
+    fail "Node $(node --version) is older than 26" "run: sudo scripts/setup --no-docker"
 }
 
 # need_readable_clone: fails if the proxies could not read their code, as after a clone with umask 027. They need no access

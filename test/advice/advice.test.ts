@@ -101,13 +101,13 @@ function checkAdvice(name: string, form: Form, attempt: Attempt): void {
   assert.deepEqual(opened, [], `${JSON.stringify(opened)} passes after ${message}`);
 }
 
-test('each form of advice allows the denied flow, and names all else that it opens', () => {
+test('each form of advice allows the denied flow, and names all else that it opens', async () => {
   const property = fc.property(attempts, (attempt) => {
     for (const [name, form] of Object.entries<Form>(FORMS))
       if (form.covers?.(attempt) !== false) checkAdvice(name, form, attempt);
   });
   const examples = EXAMPLES.map((attempt): [Attempt] => [attempt]);
-  fc.assert(property, { numRuns: examples.length + sized(8, 500), examples });
+  await fc.assert(property, { numRuns: examples.length + sized(8, 500), examples });
 });
 
 const OPEN = { labels: [], rules: [] };
@@ -125,7 +125,7 @@ test('advice for a container on another network names that network first', () =>
   assert.equal(findAllowance(flow, 'egress').item, 'weir:network=far+weir:name=db:80/tcp');
 });
 
-test('advice for a body allows its operations, and no body with one more', () => {
+test('advice for a body allows its operations, and no body with one more', async () => {
   const VERBS = { git: ['push', 'delete'], graphql: ['mutation'], mcp: ['tool', 'call'] };
   const name = fc.string({ unit: fc.constantFrom(...Array.from('ab*|,% ü/')), minLength: 1, maxLength: 5 });
   const bodies = fc.constantFrom('git', 'graphql', 'mcp').chain((kind) => {
@@ -150,5 +150,5 @@ test('advice for a body allows its operations, and no body with one more', () =>
     assert.ok(passes(attempt(operations)), label);
     assert.equal(passes(attempt([...operations, other])), operations.includes(other), label);
   });
-  fc.assert(property, { numRuns: sized(25, 3_000) });
+  await fc.assert(property, { numRuns: sized(25, 3_000) });
 });

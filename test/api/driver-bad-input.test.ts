@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import request from 'supertest';
 import { runs } from '../support/runs.ts';
 import { type DriverRig, driverRig, stateOf } from './driver-rig.ts';
@@ -85,7 +85,7 @@ test('rejects bodies that are not JSON objects', async () => {
   const rig = await runningRig();
   const calls = fc.tuple(fc.constantFrom(...METHODS, ...MORE), notJson);
   await fc.assert(
-    fc.asyncProperty(calls, ([method, body]) => assertRefused(rig, method, body)),
+    fc.property(calls, ([method, body]) => assertRefused(rig, method, body)),
     runs(500),
   );
 });
@@ -114,7 +114,7 @@ const wrongFields = fc.constantFrom<[string, object, string]>(
 test('rejects fields of the wrong type', async () => {
   const rig = await runningRig();
   const calls = fc.tuple(wrongFields, wrong);
-  const property = fc.asyncProperty(calls, ([[method, body, field], value]) =>
+  const property = fc.property(calls, ([[method, body, field], value]) =>
     assertRefused(rig, method, JSON.stringify({ ...body, [field]: value })),
   );
   await fc.assert(property, runs(400));
@@ -138,7 +138,7 @@ const badValue = fc
 
 test('rejects unknown options and invalid option values', async () => {
   const rig = await runningRig();
-  const property = fc.asyncProperty(fc.oneof(badOption, badValue), (options) =>
+  const property = fc.property(fc.oneof(badOption, badValue), (options) =>
     assertRefused(
       rig,
       'CreateNetwork',
@@ -174,7 +174,7 @@ const badInterface = fc.oneof(
 
 test('rejects invalid interfaces', async () => {
   const rig = await runningRig();
-  const property = fc.asyncProperty(badInterface, (Interface) =>
+  const property = fc.property(badInterface, (Interface) =>
     assertRefused(
       rig,
       'CreateEndpoint',

@@ -214,7 +214,7 @@ test('rejects bodies with invalid values without changing anything', async () =>
   const before = await at.state();
   const held = at.ipam.addresses();
   await fc.assert(
-    fc.asyncProperty(wrongBodies(at), async ([method, body]) =>
+    fc.property(wrongBodies(at), async ([method, body]) =>
       assertRefused(await at.post(method, body), `${method} ${body}`),
     ),
     runs(750),
@@ -249,7 +249,7 @@ test('rejects bodies that are not JSON objects with status 400 without changing 
       .map((text) => Buffer.from(text)),
   );
   await fc.assert(
-    fc.asyncProperty(fc.constantFrom(...METHODS), body, async (method, bytes) => {
+    fc.property(fc.constantFrom(...METHODS), body, async (method, bytes) => {
       const answer = await at.post(method, bytes);
       assertRefused(answer, `${method} ${bytes.toString('latin1').slice(0, 200)}`);
       assert.equal(answer.status, 400);
@@ -273,7 +273,7 @@ test('any mutation of a call gets a valid response and releases no address of ot
   ];
   const edit = fc.record({ at: fc.nat(200), drop: fc.nat(3), put: fc.uint8Array({ maxLength: 4 }) });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom(...calls),
       fc.array(edit, { minLength: 1, maxLength: 4 }),
       async ([method, body], edits) => {

@@ -142,7 +142,7 @@ export function statusOf(
   session: http2.ClientHttp2Session,
   headers: http2.OutgoingHttpHeaders = {},
 ): Promise<number> {
-  // Node.js 20 throws for a session that has had a GOAWAY
+  // A session that has had a GOAWAY takes no request.
   if (session.closed) return Promise.resolve(0);
   return new Promise((resolve) => {
     const stream = session.request(headers, { endStream: true }).resume();

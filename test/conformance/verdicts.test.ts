@@ -150,7 +150,7 @@ test('gives random requests the verdict, side and rule of decideRequest', async 
 
 test('gives paths the verdict of decideRequest, for random patterns in the whole grammar', async () => {
   for (let round = 0; round < sized(10, 30, 300); round++) {
-    const patterns = fc.sample(pathPattern, { seed: random.word(), numRuns: 4 });
+    const patterns = await fc.sample(pathPattern, { seed: random.word(), numRuns: 4 });
     const slot = httpSlot(
       SLOT,
       ...patterns.map(({ text: path }): HttpRule => ({ path, ...(random.once(3) && { anyQuery: true }) })),

@@ -3,12 +3,6 @@ import nodeModule from 'node:module';
 import { test as nodeTest, type TestContext } from 'node:test';
 import type { TestEvent } from 'node:test/reporters';
 
-type Resolve = (
-  specifier: string,
-  context: { parentURL?: string },
-  next: (specifier: string) => object,
-) => object;
-
 /** One run of the file. Its tests are numbered in the order of their definition. */
 class Round {
   running: number | undefined;
@@ -61,10 +55,9 @@ export function test(...args: unknown[]): unknown {
 export function replaceTestModule(): void {
   const code = `export * from 'node:test'; export { test, test as default } from '${import.meta.url}';`;
   const url = `data:text/javascript,${encodeURIComponent(code)}`;
-  const resolve: Resolve = (specifier, { parentURL }, next) =>
+  const resolve: nodeModule.ResolveHookSync = (specifier, { parentURL }, next) =>
     specifier === 'node:test' && parentURL !== url ? { url, shortCircuit: true } : next(specifier);
-  // The types are those of Node.js 20, which lacks this function.
-  (nodeModule as typeof nodeModule & { registerHooks(hooks: { resolve: Resolve }): void }).registerHooks({
+  nodeModule.registerHooks({
     resolve,
   });
 }

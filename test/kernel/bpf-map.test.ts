@@ -82,7 +82,7 @@ const KINDS = [
 ];
 
 for (const { name, type, flags } of KINDS) {
-  test(`batch operations on ${name} give the same result as a Map`, () => {
+  test(`batch operations on ${name} give the same result as a Map`, async () => {
     const anyWrites = fc.uniqueArray(fc.integer({ min: 0, max: 5000 }), { maxLength: 3000, size: 'max' });
     const property = fc.property(anyWrites, anyWrites, (added, removed) => {
       using map = open(type, 6000, flags);
@@ -93,7 +93,7 @@ for (const { name, type, flags } of KINDS) {
       for (const key of removed) model.delete(key);
       assert.deepEqual(contents(map), model);
     });
-    fc.assert(property, { numRuns: 15, seed: SEED });
+    await fc.assert(property, { numRuns: 15, seed: SEED });
   });
 }
 

@@ -69,7 +69,9 @@ describe('the table of the host firewall', () => {
       return [...ports, ...icmps].map((to) => ({ address, to }));
     });
     const packets = cases.map(({ address, to }) => packetOf(address, to));
-    for (const [at, rules] of fc.sample(model.hostRulesWithSets, sized(20, 300)).entries()) {
+    for (const [at, rules] of (
+      await fc.sample(model.hostRulesWithSets, { numRuns: sized(20, 300) })
+    ).entries()) {
       cluster.hosts = at % 2 === 0 ? [] : [HOST2, HOST2_V6];
       firewall.apply(parsePolicy(JSON.stringify(rules), 'random'), () => {});
       const passed = await passing(packets);

@@ -152,7 +152,7 @@ test('a full ring keeps its records and accepts more after reading', () => {
   assert.deepEqual(at.read(), [written + 1]);
 });
 
-test('reads records of any length correctly when the ring wraps around', () => {
+test('reads records of any length correctly when the ring wraps around', async () => {
   const step = fc.record({
     marks: fc.array(fc.integer({ min: 0, max: 0x1ff }), { maxLength: 20 }),
     limit: fc.integer({ min: 0, max: 25 }),
@@ -172,7 +172,7 @@ test('reads records of any length correctly when the ring wraps around', () => {
     read.push(...at.read());
     assert.deepEqual(read, expected);
   });
-  fc.assert(property, { numRuns: 20, seed: SEED });
+  await fc.assert(property, { numRuns: 20, seed: SEED });
 });
 
 test('a later reader gets the unread records, and a record whose callback throws counts as read', () => {

@@ -45,7 +45,8 @@ const bridges = lab(
     });
   },
   async (host) => {
-    await Promise.all([importLabImage(host, [await compile(host, 'talk')]), host.agent()]);
+    const talk = await compile(host, 'talk');
+    await Promise.all([importLabImage(host, [talk]), host.agent()]);
     await host.docker('network', 'create', ...SHOP);
     await start(host, 'db', {
       network: 'shop',

@@ -52,7 +52,7 @@ for (const [offset, routing] of (['kernel', 'direct'] as const).entries())
     async (_host, context) => {
       await edge.begin(routing);
       const verdicts: boolean[] = [];
-      for (const rules of fc.sample(hostRules, { seed: SEED * 2 + offset, numRuns: RUNS })) {
+      for (const rules of await fc.sample(hostRules, { seed: SEED * 2 + offset, numRuns: RUNS })) {
         await edge.replaceRules(rules);
         const outside = OUTSIDE.flatMap((address) =>
           knocksTo(hostAddressFor(address), [...SERVED.process, ...SERVED.published], rules, { address }),

@@ -1,7 +1,7 @@
 /** Holds `weir ps` and `weir cut` against real containers of two hosts. */
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
-import { type api, Disposables } from '../../base/core/index.ts';
+import { type api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { openServer } from '../../base/kernel/index.ts';
 import { callApi, statusOf } from './api.ts';
@@ -88,7 +88,7 @@ test('a cut from another host ends direct, proxied and relayed connections, and 
     query.writeUInt16BE(0x8183, 2); // The name does not exist.
     dns.send(query, from.port, from.address);
   });
-  using held = new Disposables();
+  using held = new DisposableStack();
   const servers = [host.machine, web, web, app].map((place, at) => held.use(new Mirror(place, 7000 + at)));
   await until('the proxy answers', () => reaches(host, 'app', webAddress, 7002));
   await isNameRefused(host, 'app', 'before.example');

@@ -130,7 +130,7 @@ async function check(host: LabHost, job: Job, advice: string[]): Promise<Line[]>
 
 lab.test('each line of a report is true, and its advice ends the denial', async (host) => {
   lab.outside.server[Symbol.dispose]();
-  for (const job of fc.sample(jobs, JOBS)) {
+  for (const job of await fc.sample(jobs, { numRuns: JOBS })) {
     // the first packet does not show that a client of port 443 will not speak TLS
     const isWeb = ({ port }: Line): boolean =>
       job.attempts.some((each) => each.port === port && each.step !== 'ssh');

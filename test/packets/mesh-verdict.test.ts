@@ -69,7 +69,7 @@ function verdictOf(address: string, destinationPort: number): { reason: number; 
 test(
   'datapath and trace agree on connections to another cluster',
   needsLinux('5.15', 'ingress_ifindex of a test run'),
-  (run) => {
+  async (run) => {
     const seen = { allowed: 0, denied: 0, byRule: 0 };
     setPath(rig, 'encrypted');
     const property = fc.property(scene, ({ texts, cluster, client, server, context, cast }) => {
@@ -98,7 +98,7 @@ test(
         if (rule > 0) seen.byRule++;
       }
     });
-    fc.assert(property, { numRuns: POLICIES, seed: SEED });
+    await fc.assert(property, { numRuns: POLICIES, seed: SEED });
     run.diagnostic(JSON.stringify(seen));
     assert.ok(Math.min(...Object.values(seen)) > 0, `one-sided: ${JSON.stringify(seen)}`);
   },

@@ -118,7 +118,7 @@ function openAll(
   return [[client, server, ports.carry(web, db, between(cast.web, cast.db).tcp(tcp))], ...others];
 }
 
-ports.test('datapath and model agree on random policies', () => {
+ports.test('datapath and model agree on random policies', async () => {
   const enforced = new EnforcedRig(rig, { isBridge: true });
   const seen = new Set<string>();
   const agree = fc.property(scene, ([texts, client, server, context]) => {
@@ -147,7 +147,7 @@ ports.test('datapath and model agree on random policies', () => {
       }
   });
   try {
-    fc.assert(agree, { numRuns: POLICIES, seed: SEED });
+    await fc.assert(agree, { numRuns: POLICIES, seed: SEED });
   } finally {
     enforced.close();
   }

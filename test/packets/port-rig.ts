@@ -39,10 +39,10 @@ export class PortRig {
   }
 
   /** Defines a test that begins with `reset`. */
-  test(title: string, run: () => void): void {
+  test(title: string, run: () => void | Promise<void>): void {
     test(`on a bridge, ${title}`, METADATA, () => {
       this.reset();
-      run();
+      return run();
     });
   }
 

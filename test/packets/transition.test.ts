@@ -39,9 +39,9 @@ for (const { family, web, db } of CASTS) {
     return effects;
   }
 
-  test(`both paths leave the same frames, entries and events, ${family}`, () => {
+  test(`both paths leave the same frames, entries and events, ${family}`, async () => {
     rig.reset();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(SEGMENT, { minLength: 2, maxLength: 6 }), (segments) =>
         assert.deepEqual(effectsOf(segments, false), effectsOf(segments, true)),
       ),

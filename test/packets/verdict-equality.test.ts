@@ -284,8 +284,8 @@ function count({ reason, rule }: Verdict, { published }: Flow): void {
 test(
   `${POLICIES} random policies: datapath, trace and model agree on every flow of both families, on both ways`,
   FORWARDING,
-  (context) => {
-    fc.assert(
+  async (context) => {
+    await fc.assert(
       fc.property(scene, ({ texts, inhabitants, context, flows }) => {
         const rules = parsePolicy(JSON.stringify(texts), 'random');
         enforced.become(rules, inhabitants, context);

@@ -56,8 +56,8 @@ const [limitMinutes = '', title = '', ...paths] = process.argv.slice(2);
 const isShared = paths.length > 1;
 const entry = isShared ? writeSharedModule(paths) : resolve(compiledPath(paths[0]!));
 const results = paths.map(emptyResult);
-/** Node.js 20 does not report the end of a file, and `--title` may select nothing of one. */
-const expectsEnd = isShared || (Number.parseInt(process.versions.node, 10) >= 24 && title === '');
+/** `--title` may select nothing of a file, whose end is then not reported. */
+const expectsEnd = isShared || title === '';
 /** The files whose end has not been reported. A process that exits early with 0 would otherwise pass. */
 const unfinished = new Set(expectsEnd ? results : []);
 const running = new Set<string>();
@@ -101,8 +101,7 @@ tests.on('test:complete', ({ name }) => {
   running.delete(name);
   idle.refresh();
 });
-// The types are those of Node.js 20, which lacks this event.
-(tests as NodeJS.EventEmitter).on('test:summary', ({ file }: { file?: string }) => {
+tests.on('test:summary', ({ file }) => {
   if (!isShared && file !== undefined) unfinished.clear();
 });
 tests.on('test:start', ({ name }) => (current = results.find(({ path }) => path === name) ?? current));
@@ -121,7 +120,7 @@ tests.on('test:fail', ({ name, details }) => {
     : (details.error.cause ?? details.error);
   current.failed.push({ title, error: describeError(error) });
 });
-const report = tests.compose<NodeJS.ReadWriteStream>(new spec());
+const report = tests.compose(new spec());
 report.pipe(process.stdout);
 await finished(report);
 

@@ -17,9 +17,6 @@ const SUITES: Suite[] = [
   { name: 'others', part: 'lab', files: '*' },
 ];
 const HEAD = "import fs from 'node:fs'; import { test } from 'node:test';";
-const sharing = {
-  skip: Number.parseInt(process.versions.node, 10) < 24 && 'shared processes need Node.js 24',
-};
 
 /** Returns a checkout with test files, each of which notes its starts. */
 function example(context: TestContext, tests: Record<string, string>): string {
@@ -63,39 +60,35 @@ async function runAll(
 
 const FAILS_ONCE = `test('t', () => { if (fs.existsSync('.once')) return; fs.writeFileSync('.once', ''); throw new Error('no'); });`;
 
-test(
-  'counts the tests of each file of a shared process, with the reasons of skipped ones',
-  sharing,
-  async (context) => {
-    const root = example(context, {
-      'shared/a': "globalThis.isShared = true; test('one', () => {}); test('two', { skip: 'no kernel' });",
-      'shared/b': "test('three', () => { if (globalThis.isShared) throw new Error('the cause'); });",
-    });
-    const summary = await runAll(root);
-    assert.deepEqual(
-      summary.outcomes.map(({ passed, skipped, failed }) => [
-        passed,
-        skipped,
-        failed.map(({ title }) => title),
-      ]),
-      [
-        [['one'], [{ title: 'two', reason: 'no kernel' }], []],
-        [[], [], ['three']],
-      ],
-    );
-    assert.match(summary.toString(), /^skipped: no kernel\n +in shared\/a.test.ts$/m);
-    assert.match(summary.toString(), /^failed: shared\/b.test.ts: three\nfailed: +Error: the cause$/m);
-    assert.match(summary.toString(), /\n1 passed, 1 failed$/);
-  },
-);
+test('counts the tests of each file of a shared process, with the reasons of skipped ones', async (context) => {
+  const root = example(context, {
+    'shared/a': "globalThis.isShared = true; test('one', () => {}); test('two', { skip: 'no kernel' });",
+    'shared/b': "test('three', () => { if (globalThis.isShared) throw new Error('the cause'); });",
+  });
+  const summary = await runAll(root);
+  assert.deepEqual(
+    summary.outcomes.map(({ passed, skipped, failed }) => [
+      passed,
+      skipped,
+      failed.map(({ title }) => title),
+    ]),
+    [
+      [['one'], [{ title: 'two', reason: 'no kernel' }], []],
+      [[], [], ['three']],
+    ],
+  );
+  assert.match(summary.toString(), /^skipped: no kernel\n +in shared\/a.test.ts$/m);
+  assert.match(summary.toString(), /^failed: shared\/b.test.ts: three\nfailed: +Error: the cause$/m);
+  assert.match(summary.toString(), /\n1 passed, 1 failed$/);
+});
 
-test('a file that exits with 0 does not hide the later files of its process', sharing, async (context) => {
+test('a file that exits with 0 does not hide the later files of its process', async (context) => {
   const root = example(context, { 'shared/a': 'process.exit(0);', 'shared/b': "test('t', () => {});" });
   const { outcomes } = await runAll(root);
   assert.match(outcomes[1]!.failed[0]!.error, /has ended before the tests/);
 });
 
-test('a shared process refuses the mocks that would outlast their test', sharing, async (context) => {
+test('a shared process refuses the mocks that would outlast their test', async (context) => {
   const root = example(context, {
     'shared/a': `test('twice', (t) => { t.mock.method(Date, 'now'); t.mock.method(Date, 'now'); });
       test('a symbol', (t) => { t.mock.method({ [Symbol.iterator]() {} }, Symbol.iterator); });`,
@@ -155,14 +148,10 @@ test('no pass is recorded for a file during whose run the product was edited', a
   assert.equal(existsSync(join(root, '.passes')), false);
 });
 
-test(
-  'a file alone in its process fails if it exits with 0 before its last test',
-  sharing,
-  async (context) => {
-    const root = example(context, { a: "test('t', () => process.exit(0)); test('u', () => {});" });
-    assert.equal((await runAll(root)).failures, 1);
-  },
-);
+test('a file alone in its process fails if it exits with 0 before its last test', async (context) => {
+  const root = example(context, { a: "test('t', () => process.exit(0)); test('u', () => {});" });
+  assert.equal((await runAll(root)).failures, 1);
+});
 
 test('a test that fails, and is skipped in the repetition, is a failure', async (context) => {
   const root = example(context, { a: FAILS_ONCE.replace('()', '(t)').replace('return', 'return t.skip()') });

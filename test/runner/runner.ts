@@ -49,8 +49,6 @@ const LIMIT_MINUTES = { default: 30, variants: 120, long: 45, soak: 360 };
 const OVERRIDES = /^(KUBE_BIN|WEIR_TEST_(DOCKERD|ENVOY|HAPROXIES|NFTABLES|PLUGIN))$/;
 /** The peers in whose place a variable can name other programs. */
 const REPLACED_BY: Record<string, string> = { envoy: 'WEIR_TEST_ENVOY', kubernetes: 'KUBE_BIN' };
-/** Since Node.js 24, `await suite()` waits for the suite. */
-const CAN_SHARE = Number.parseInt(process.versions.node, 10) >= 24;
 
 const hasFailed = ({ failed }: FileResult): boolean => failed.length > 0;
 
@@ -137,7 +135,7 @@ export class Runner {
   }
 
   #jobsOf(files: readonly TestFile[], run: Run): TestFile[][] {
-    const canShare = CAN_SHARE && this.#options.title === undefined;
+    const canShare = this.#options.title === undefined;
     return canShare ? groupIntoJobs(files, run.extent) : files.map((file) => [file]);
   }
 

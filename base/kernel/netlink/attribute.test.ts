@@ -19,8 +19,8 @@ import {
 const anyType = fc.integer({ min: 0, max: 0x3fff });
 const anyValue = fc.uint8Array({ maxLength: 70 });
 
-test('attributes of any length are the same after encoding and decoding', () => {
-  fc.assert(
+test('attributes of any length are the same after encoding and decoding', async () => {
+  await fc.assert(
     fc.property(fc.uniqueArray(fc.tuple(anyType, anyValue), { selector: ([type]) => type }), (list) => {
       const encoded = Buffer.concat(list.map(([type, value]) => bytes(type, value)));
       assert.equal(encoded.length % 4, 0);
@@ -35,8 +35,8 @@ test('attributes of any length are the same after encoding and decoding', () => 
   );
 });
 
-test('decoding any bytes never reads outside of them', () => {
-  fc.assert(
+test('decoding any bytes never reads outside of them', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (garbage) => {
       const payload = Buffer.from(garbage);
       for (const value of decodeAttributes(payload).values()) {
@@ -74,8 +74,8 @@ test('a missing or short attribute is undefined', () => {
   assert.equal(readNested(found, 9).size, 0);
 });
 
-test('converts MAC addresses, and throws for invalid ones', () => {
-  fc.assert(
+test('converts MAC addresses, and throws for invalid ones', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 6, maxLength: 6 }), (mac) => {
       assert.deepEqual(macBytes(macText(mac)), Buffer.from(mac));
     }),

@@ -36,9 +36,9 @@ const mac = fc
 const name = fc.stringMatching(/^[a-z][a-z0-9._-]{0,14}$/);
 const scope = fc.constantFrom(...(Object.keys(SCOPE) as Scope[]));
 
-test('a link is the same after encoding and decoding', () => {
+test('a link is the same after encoding and decoding', async () => {
   const fields = fc.record({ index, name, mac, mtu: word, up: fc.boolean(), kind: name, master: index });
-  fc.assert(
+  await fc.assert(
     fc.property(fields, (link) => {
       assert.deepEqual(decodeLink(encodeLink(link)), {
         ...link,
@@ -53,8 +53,8 @@ test('a link is the same after encoding and decoding', () => {
   assert.equal(decodeLink(described)?.framed, true);
 });
 
-test('an address keeps its prefix length and scope', () => {
-  fc.assert(
+test('an address keeps its prefix length and scope', async () => {
+  await fc.assert(
     fc.property(index, anyPrefix, scope, (ifindex, prefix, reach) => {
       assert.deepEqual(decodeAddress(encodeAddress(ifindex, prefix, { scope: reach })), {
         ifindex,
@@ -87,7 +87,7 @@ test('decodes the flags of IPv6 addresses, which have other meanings for IPv4', 
   }
 });
 
-test('a route is the same after encoding and decoding, also a default route', () => {
+test('a route is the same after encoding and decoding, also a default route', async () => {
   const fields = fc.record(
     {
       destination: anyCidr,
@@ -99,7 +99,7 @@ test('a route is the same after encoding and decoding, also a default route', ()
     },
     { requiredKeys: ['destination', 'table', 'protocol', 'scope'] },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fields, fc.option(anyAddress, { nil: undefined }), (fieldsOf, via) => {
       const route = via === undefined ? fieldsOf : { ...fieldsOf, gateway: via, source: via };
       const family = route.destination.includes(':') ? 6 : 4;
@@ -108,20 +108,20 @@ test('a route is the same after encoding and decoding, also a default route', ()
   );
 });
 
-test('a rule is the same after encoding and decoding', () => {
+test('a rule is the same after encoding and decoding', async () => {
   const fields = fc.record(
     { priority: word, table: word, mark: word, mask: word, input: name, output: name },
     { requiredKeys: ['priority', 'table'] },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fields, ipv4.chain(prefixOf), ipv4.chain(prefixOf), (rule, from, to) => {
       assert.deepEqual(decodeRule(encodeRule({ ...rule, from, to })), { ...rule, family: 4, from, to });
     }),
   );
 });
 
-test('a neighbour is encoded as permanent', () => {
-  fc.assert(
+test('a neighbour is encoded as permanent', async () => {
+  await fc.assert(
     fc.property(index, anyAddress, mac, (ifindex, address, hardware) => {
       const family = address.includes(':') ? 6 : 4;
       const want = { ifindex, family, address, mac: hardware, permanent: true };
@@ -130,8 +130,8 @@ test('a neighbour is encoded as permanent', () => {
   );
 });
 
-test('decoding any bytes never throws', () => {
-  fc.assert(
+test('decoding any bytes never throws', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 160 }), (garbage) => {
       const payload = Buffer.from(garbage);
       for (const decode of [decodeLink, decodeAddress, decodeRoute, decodeRule, decodeNeighbour])

@@ -13,16 +13,16 @@ const anyMessage = fc
   })
   .map((message) => ({ ...message, payload: Buffer.from(message.payload) }));
 
-test('messages are the same after encoding and decoding', () => {
-  fc.assert(
+test('messages are the same after encoding and decoding', async () => {
+  await fc.assert(
     fc.property(fc.array(anyMessage, { maxLength: 8 }), (messages) => {
       assert.deepEqual([...decodeMessages(Buffer.concat(messages.map(encodeMessage)))], messages);
     }),
   );
 });
 
-test('decoding any bytes never throws', () => {
-  fc.assert(
+test('decoding any bytes never throws', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (garbage) => {
       for (const message of decodeMessages(Buffer.from(garbage))) decodeAcknowledgement(message);
     }),

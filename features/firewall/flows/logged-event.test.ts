@@ -48,9 +48,9 @@ test('the prefix of a logged packet gives verdict, reason and rule', () => {
   assert.deepEqual(outcomes, [[1, 0, 242, 0, 1], [1, 0, 243, 3, 1], [5, 1, 242, 0, 1], undefined]);
 });
 
-test('random bytes in place of a packet give an event or none, never an error', () => {
+test('random bytes in place of a packet give an event or none, never an error', async () => {
   const packets = fc.tuple(fc.constantFrom(0x45, 0x4f, 0x60), fc.uint8Array({ maxLength: 160, size: 'max' }));
-  fc.assert(
+  await fc.assert(
     fc.property(packets, fc.constantFrom(0, 6, 43, 44, 58), ([first, rest], next) => {
       const start = Buffer.from([first, ...rest].map((byte, at) => (at === 6 ? next : byte)));
       assert.equal(summaryOf('drop 0', start) !== undefined, start.length >= (first === 0x60 ? 40 : 20));

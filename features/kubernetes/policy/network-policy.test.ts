@@ -208,7 +208,7 @@ async function compare(policies: Policy[], early: number): Promise<void> {
 
 test('random NetworkPolicies have the verdicts of the model, for pods that start before and after them', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(policy, { minLength: 1, maxLength: 3 }), fc.nat(PODS.length), compare),
+    fc.property(fc.array(policy, { minLength: 1, maxLength: 3 }), fc.nat(PODS.length), compare),
     { numRuns: sized(15, 150) },
   );
 });

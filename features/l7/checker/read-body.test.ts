@@ -261,7 +261,7 @@ test('for a rule on fields, an object has its keys', () => {
   assertProblems([[[{ body: 1 }], 'neither']], { purpose: 'fields' });
 });
 
-test('fuzzing: whatever a GraphQL server runs of a random document, the checker has named', () => {
+test('fuzzing: whatever a GraphQL server runs of a random document, the checker has named', async () => {
   const schema = buildSchema('type Query { a: Int } type Mutation { a: Int, b: Int }');
   const parts = [
     'a',
@@ -296,11 +296,11 @@ test('fuzzing: whatever a GraphQL server runs of a random document, the checker 
     for (const name of run) assert.match(found, new RegExp(isQuery ? 'query' : `mutation ${name}`));
     runs += run.length;
   });
-  fc.assert(property, { numRuns: sized(300, 20_000) });
+  await fc.assert(property, { numRuns: sized(300, 20_000) });
   assert.ok(runs > 20);
 });
 
-test('fuzzing: the checker reads a ref only if git accepts its name', () => {
+test('fuzzing: the checker reads a ref only if git accepts its name', async () => {
   const name = fc.string({
     unit: fc.constantFrom(...Array.from('aab//..@{~ *\\\tü')),
     minLength: 1,
@@ -310,10 +310,10 @@ test('fuzzing: the checker reads a ref only if git accepts its name', () => {
     if (read(packets(update(`refs/heads/${rest}`)), PUSH).startsWith('git:'))
       execFileSync('git', ['check-ref-format', `refs/heads/${rest}`]);
   });
-  fc.assert(property, { numRuns: sized(100, 5_000) });
+  await fc.assert(property, { numRuns: sized(100, 5_000) });
 });
 
-test('fuzzing: a damaged body gets one safe line, and never has an operation that is not in its bytes', () => {
+test('fuzzing: a damaged body gets one safe line, and never has an operation that is not in its bytes', async () => {
   const samples: [string, Partial<Question>][] = [
     [`${packets(`${update('refs/heads/a')}\0x`, removal('refs/tags/b'))}${packets('c=d')}PACK`, PUSH],
     [
@@ -350,7 +350,7 @@ test('fuzzing: a damaged body gets one safe line, and never has an operation tha
         assert.ok(text.includes(decodeURIComponent(each.split(' ')[1] ?? '')) || text.includes('\\'), each);
     },
   );
-  fc.assert(property, { numRuns: sized(2_000, 200_000) });
+  await fc.assert(property, { numRuns: sized(2_000, 200_000) });
 });
 
 test('JSON that is no object has a problem that says what was expected', () => {

@@ -52,7 +52,7 @@ test('frames are answered in order however they are split, and a wrong one close
     assert.deepEqual(await serve([wrong]), [Buffer.alloc(0), true]);
 });
 
-test('fuzzing: a damaged frame is answered or refused, and nothing else', () => {
+test('fuzzing: a damaged frame is answered or refused, and nothing else', async () => {
   const edits = fc.array(fc.tuple(fc.nat(NOTIFY.length - 1), fc.nat(255)), { maxLength: 4 });
   const property = fc.property(edits, fc.nat(4), (list, cut) => {
     const frame = Buffer.from(NOTIFY);
@@ -63,7 +63,7 @@ test('fuzzing: a damaged frame is answered or refused, and nothing else', () => 
       assert.ok(error instanceof RangeError, String(error));
     }
   });
-  fc.assert(property, { numRuns: sized(1_000, 100_000) });
+  await fc.assert(property, { numRuns: sized(1_000, 100_000) });
 });
 
 test("the answer to a greeting has HAProxy's frame size, but no more than the checker takes", () => {

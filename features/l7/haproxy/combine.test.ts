@@ -16,7 +16,7 @@ function ruleOf(branches: Branch[], key: string): number | undefined {
   return undefined;
 }
 
-test('the combined patterns give each key the rule of the first branch that matches it', () => {
+test('the combined patterns give each key the rule of the first branch that matches it', async () => {
   const tokens = fc.tuple(
     fc.array(fc.constantFrom('a', 'b'), { maxLength: 2 }),
     fc.constantFrom('\\n', '.*\\n', 'a?\\n'),
@@ -31,7 +31,7 @@ test('the combined patterns give each key the rule of the first branch that matc
       assert.equal(ruleOf(branches, key), first?.rule);
     }
   });
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });
 
 test('branches share their first bytes, also across a branch that starts with another byte', () => {

@@ -54,7 +54,7 @@ const damage = fc.tuple(
   fc.oneof(fc.constant(null), fc.nat()),
 );
 
-test('a damaged Kafka request reaches the broker only with allowed topics, and each answer is well-formed', () => {
+test('a damaged Kafka request reaches the broker only with allowed topics, and each answer is well-formed', async () => {
   const check = (frame: Buffer): void => {
     const { forward, answer, outcome } = planRequest(SLOT, frame);
     if (forward !== undefined) {
@@ -68,13 +68,13 @@ test('a damaged Kafka request reaches the broker only with allowed topics, and e
     if (answer === undefined || outcome.request.apiKey === API.apiVersions) return;
     assert.deepEqual(encodeResponse(inspect(frame)!, responseTo(frame, answer)), answer);
   };
-  fc.assert(
+  await fc.assert(
     fc.property(requests(), damage, (frame, how) => check(damaged(frame, how))),
     { numRuns },
   );
 });
 
-test('a damaged response to Metadata or ApiVersions is refused, or relayed without denied topics', () => {
+test('a damaged response to Metadata or ApiVersions is refused, or relayed without denied topics', async () => {
   const rewritten = KNOWN.filter(([key]) => key === API.metadata || key === API.apiVersions);
   const body = { apis: [{ key: 0, min: 0, max: 99 }], topics: [{ topic: 'a' }, { topic: 'secret' }] };
   const property = fc.property(requests(rewritten), damage, (request, how) => {
@@ -90,5 +90,5 @@ test('a damaged response to Metadata or ApiVersions is refused, or relayed witho
       (responseTo(request, relayed)['topics'] as Structure[]).every(({ topic }) => topic !== 'secret'),
     );
   });
-  fc.assert(property, { numRuns });
+  await fc.assert(property, { numRuns });
 });

@@ -199,7 +199,7 @@ function loseStore(entries: Map<string, Entry>, hosts: readonly Host[]): void {
 /** In each step, three hosts act at the same time. */
 function uniqueness(without?: Guard, actions: readonly Action[] = ACTIONS) {
   const action = fc.constantFrom<Action>(...actions, 'run', 'connect');
-  return fc.asyncProperty(
+  return fc.property(
     fc.array(fc.tuple(fc.tuple(action, action, action), fc.noBias(fc.nat(19))), {
       maxLength: 60,
       size: 'max',
@@ -230,7 +230,6 @@ for (const guard of GUARDS)
     const run = fc.assert(uniqueness(guard), {
       numRuns: 10_000,
       endOnFailure: true,
-      includeErrorInReport: true,
     });
-    await assert.rejects(run, /returning false/);
+    await assert.rejects(run, (error: Error) => /returning false/.test(String(error.cause)));
   });

@@ -23,9 +23,9 @@ test('an error and a cut record have no addresses, and a query is no response', 
   assert.equal(describeResponse(message('0100')), undefined);
 });
 
-test('a damaged response has a printable name, or none', () => {
+test('a damaged response has a printable name, or none', async () => {
   const change = fc.tuple(fc.nat(message().length - 1), fc.nat(255));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change), fc.nat(message().length), (changes, length) => {
       const bytes = message();
       for (const [at, byte] of changes) bytes[at] = byte;

@@ -1,5 +1,5 @@
 /** The cookie with the token of a login. */
-import { parse } from 'cookie';
+import { parseCookie } from 'cookie';
 import type { CookieOptions, Request, Response } from 'express';
 import type { api } from '../../../base/core/index.ts';
 
@@ -18,7 +18,7 @@ export class LoginCookie {
 
   /** Returns the token, or undefined if the request has nothing that looks like one. */
   read(request: Request): string | undefined {
-    return /^[\w-]{43}$/.exec(parse(request.headers.cookie ?? '')[this.#name] ?? '')?.[0];
+    return /^[\w-]{43}$/.exec(parseCookie(request.headers.cookie ?? '')[this.#name] ?? '')?.[0];
   }
 
   write(response: Response, { token, login }: api.PageSession): void {

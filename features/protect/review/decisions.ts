@@ -5,7 +5,7 @@ import { isDnsName } from '../../../policy/advice/allowance.ts';
 import { isContainer, refusedName } from '../../../policy/advice/peers.ts';
 import { type Plan, timeText } from '../plan.ts';
 import type { PolicyView } from '../policy-view.ts';
-import { groupBy, type Line, lineKey, lineView, type Protection } from '../protection.ts';
+import { type Line, lineKey, lineView, type Protection } from '../protection.ts';
 import { denialBy, findChoices } from './choices.ts';
 import type { OpenEntry } from './open-entries.ts';
 import { OTHERS, WORLD } from './sighting.ts';
@@ -29,7 +29,7 @@ function sum(entries: readonly OpenEntry[]): OpenEntry {
 /** Returns each entry once, denials first. Every host gets the same result. */
 export function mergeEntries(entries: readonly OpenEntry[]): OpenEntry[] {
   const order = ({ kind, client, server, port }: OpenEntry): string => [kind, client, server, port].join(' ');
-  const byId = groupBy(
+  const byId = Map.groupBy(
     entries.toSorted((a, b) => a.firstSeen - b.firstSeen),
     ({ id }) => id,
   );

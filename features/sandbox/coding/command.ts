@@ -14,7 +14,7 @@ function addStart(group: Command, context: Context): void {
     .usage('AGENT [options] [-- arguments of the agent]')
     .argument('<agent>', AGENT_NAMES.join(', '))
     .argument('[arguments...]', 'the arguments of the agent, after --')
-    .option('--base <image>', 'build on this image, for its compilers and tools (default: node:24-trixie)')
+    .option('--base <image>', 'build on this image, for its compilers and tools (default: node:26-trixie)')
     .option('--rebuild', 'build the image again, with the newest release of the agent')
     .option('--in-place', 'work on the files of this folder, in place of a private clone')
     .option('--no-key', 'start without a stored key, to sign in inside the sandbox')

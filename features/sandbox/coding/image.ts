@@ -17,7 +17,7 @@ export interface Image {
   title: string;
 }
 
-export const DEFAULT_BASE = 'node:24-trixie';
+export const DEFAULT_BASE = 'node:26-trixie';
 export const HOME = '/home/agent';
 export const INSTRUCTIONS = '/run/weir-sandbox.md';
 const START = '/bin/weir-start';

@@ -280,7 +280,7 @@ test('a refresh without a change writes no key and calls no listener; a repaired
   assert.equal(statSync(file).ino, ino);
 
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
-  writeFileSync(file, String(privateKey.export({ type: 'pkcs8', format: 'pem' })) + first.certificate());
+  writeFileSync(file, privateKey.export({ type: 'pkcs8', format: 'pem' }) + first.certificate());
   const second = await open();
   assert.throws(() => second.certificate(), { code: 'AUTHORITY_FAILED', message: /key does not belong/ });
   let isNotified = false;

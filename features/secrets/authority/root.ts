@@ -59,5 +59,5 @@ function parseRoot(content: Buffer): Root {
   const key = createPrivateKey(content);
   if (!new X509Certificate(certificate).checkPrivateKey(key))
     throw new Error('the key does not belong to the certificate');
-  return { certificate, link, key: key.export({ type: 'pkcs8', format: 'pem' }).toString() };
+  return { certificate, link, key: key.export({ type: 'pkcs8', format: 'pem' }) };
 }

@@ -45,8 +45,8 @@ function portsFor(client: ModelClient): ModelPort[] {
   ];
 }
 
-test('a trace to the host has the verdict of the model, for random rules and every kind of client', () => {
-  fc.assert(
+test('a trace to the host has the verdict of the model, for random rules and every kind of client', async () => {
+  await fc.assert(
     fc.property(hostRulesWithSets, (rules) => {
       const state = stateOf(rules);
       for (const client of CLIENTS)

@@ -31,11 +31,11 @@ function modelAllows(
   });
 }
 
-test('reports exactly the changes of the reference model for random policies', () => {
+test('reports exactly the changes of the reference model for random policies', async () => {
   const seen = { same: 0, allowed: 0, denied: 0 };
   const isVaried = (): boolean => Math.min(...Object.values(seen)) > sized(7, 30);
   for (let round = 0; round < 5 && !isVaried(); round++)
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.tuple(random.rules, random.rules, random.context),
         fc.array(random.peer, { minLength: 1, maxLength: 3 }),

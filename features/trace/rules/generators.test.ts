@@ -56,8 +56,13 @@ function wordsIn(rules: object[]): Map<string, Set<string>> {
   return found;
 }
 
-test('the generators of random rules produce every field and every fixed word that the parser accepts', () => {
-  const found = wordsIn([...fc.sample(wholeRules, 300), ...fc.sample(hostRulesWithSets, 50)].flat());
+test('the generators of random rules produce every field and every fixed word that the parser accepts', async () => {
+  const found = wordsIn(
+    [
+      ...(await fc.sample(wholeRules, { numRuns: 300 })),
+      ...(await fc.sample(hostRulesWithSets, { numRuns: 50 })),
+    ].flat(),
+  );
   const missing = [...found].flatMap(([list, words]) =>
     list.split(', ').flatMap((word) => (words.has(word.toLowerCase()) ? [] : `${word} of ${list}`)),
   );

@@ -6,7 +6,7 @@ import { compile, trace } from '../../../policy/index.ts';
 import { allow, declare, get, list, NAMES } from '../../../policy/resolve/egress-lists.test-support.ts';
 import { contextOf } from '../../../policy/resolve/identities.test-support.ts';
 
-test('a traced request needs an item for its name in each list', () => {
+test('a traced request needs an item for its name in each list', async () => {
   const context = contextOf({ mode: 'default' });
   const dports = [{ port: 443, protocol: 'TCP' as const }];
   const property = fc.property(fc.tuple(list, list, list), (lists) => {
@@ -20,5 +20,5 @@ test('a traced request needs an item for its name in each list', () => {
       );
     }
   });
-  fc.assert(property, { numRuns: sized(25, 300) });
+  await fc.assert(property, { numRuns: sized(25, 300) });
 });

@@ -21,9 +21,9 @@ function labelsOf(party: kubernetes.Party): string[] {
   return [...own, `weir:network=${party.namespace}`];
 }
 
-test('gives the same verdicts as the Kubernetes model for random policies, pods and ports', () => {
+test('gives the same verdicts as the Kubernetes model for random policies, pods and ports', async () => {
   const seen = { allowed: 0, isolated: 0, free: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(
       kubernetes.networkPolicies,
       kubernetes.pod,

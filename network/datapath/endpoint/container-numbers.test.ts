@@ -41,14 +41,14 @@ test('an endpoint without a number before the restart gets a new one', () => {
   assert.equal(numbers.assign('a1', 'a'), 8);
 });
 
-test('two containers never share a number in the maps', () => {
+test('two containers never share a number in the maps', async () => {
   const step = fc.record({
     endpoint: fc.nat(5),
     known: fc.boolean(),
     leaves: fc.boolean(),
     restarts: fc.nat(9),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       let numbers = new ContainerNumbers();
       const inMaps = new Map<string, { container: string; number: number }>();

@@ -178,8 +178,8 @@ const rules = fc.array(
 );
 const identities = fc.uniqueArray(fc.integer({ min: 256, max: 267 }), { maxLength: 6 });
 
-test('adding and removing identities gives the same entries as a new start', () => {
-  fc.assert(
+test('adding and removing identities gives the same entries as a new start', async () => {
+  await fc.assert(
     fc.property(
       rules,
       rules,
@@ -216,8 +216,8 @@ const FLOWS: Flow[] = [1, 2].flatMap((direction) =>
   ),
 );
 
-test('during an import, packets to and from ranges always get the complete old or new policy', () => {
-  fc.assert(
+test('during an import, packets to and from ranges always get the complete old or new policy', async () => {
+  await fc.assert(
     fc.property(rules, rules, (before, after) => {
       const { fake, enforcement, close } = rig();
       for (const id of [256, 257]) enforcement.addIdentity(id, labelsOf(id));
@@ -368,7 +368,7 @@ test('networks that join the same network group reach each other after a refresh
   close();
 });
 
-test('identities that this host and others have in any order give the same entries as a new start', () => {
+test('identities that this host and others have in any order give the same entries as a new start', async () => {
   const rules = rulesOf({
     endpointSelector: {},
     ingress: [{ fromEndpoints: [{ matchLabels: { id: 'a' } }] }],
@@ -376,7 +376,7 @@ test('identities that this host and others have in any order give the same entri
   const change = fc.tuple(fc.constantFrom('local', 'remote'), fc.constantFrom(700, 701, 704), fc.boolean());
   const entriesOf = ({ policyMap }: Rig): unknown =>
     [700, 701, 704].map((subject) => policyMap.entriesFor(subject, [700, 701, 704]));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { size: 'medium' }), (changes) => {
       const [grown, fresh] = [rig(), rig()];
       const present = { local: new Set<number>(), remote: new Set<number>() };

@@ -137,7 +137,7 @@ test('rules with the name of this cluster apply as soon as it has that name', (c
   assert.deepEqual([host.map.hasPeer(256, 256), host.map.hasPeer(256, 257)], [true, true]);
 });
 
-test('after any changes, exactly the connected identities have entries, and own changes never fail', (context) => {
+test('after any changes, exactly the connected identities have entries, and own changes never fail', async (context) => {
   const steps = fc.array(
     fc.tuple(fc.constantFrom('peer', 'peer', 'leave', 'start', 'stop', 'import'), fc.nat(30)),
     { maxLength: 80, size: 'max' },
@@ -162,7 +162,7 @@ test('after any changes, exactly the connected identities have entries, and own 
         assert.ok([...connected].every((peer) => host.map.hasPeer(id, peer)));
     }
   };
-  fc.assert(fc.property(steps, run), { numRuns: sized(10, 40) });
+  await fc.assert(fc.property(steps, run), { numRuns: sized(10, 40) });
 });
 
 function attempt(add: () => void): void {

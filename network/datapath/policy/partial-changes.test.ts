@@ -68,7 +68,7 @@ test('a changed rule matches as many selectors among 400 rules and 100 identitie
   assert.equal(selectorsMatchedAmong(t, 400), selectorsMatchedAmong(t, 40));
 });
 
-test('after any changes of rules, identities and names, the entries are those of a computation from scratch', (t) => {
+test('after any changes of rules, identities and names, the entries are those of a computation from scratch', async (t) => {
   const step = fc.record({
     rule: fc.nat(11),
     endpoint: fc.nat(5),
@@ -80,7 +80,7 @@ test('after any changes of rules, identities and names, the entries are those of
     random.neighbours,
     fc.array(step, { minLength: 10, maxLength: 10 }),
   );
-  for (const [texts, neighbours, steps] of fc.sample(inputs, sized(25, 1_500))) {
+  for (const [texts, neighbours, steps] of await fc.sample(inputs, { numRuns: sized(25, 1_500) })) {
     const rig = committed(t);
     const [{ enforcement }, identities] = [rig, new Identities([])];
     const [rules, peers] = [ofKubernetes(...texts.flat()), neighbours.map((each) => identities.of(each))];
@@ -212,13 +212,13 @@ test('a new identity gets its entries from each kind of rule that can name it', 
   }
 });
 
-test('after any new identities under fixed rules, the entries are those of a computation from scratch', (t) => {
+test('after any new identities under fixed rules, the entries are those of a computation from scratch', async (t) => {
   const inputs = fc.tuple(
     fc.tuple(random.rulesWithAuthentication, random.wholeRules),
     random.neighbours,
     fc.array(fc.boolean(), { minLength: 6, maxLength: 6 }),
   );
-  for (const [texts, neighbours, areLocal] of fc.sample(inputs, sized(25, 1_500))) {
+  for (const [texts, neighbours, areLocal] of await fc.sample(inputs, { numRuns: sized(25, 1_500) })) {
     const [rig, identities] = [committed(t), new Identities([])];
     rig.enforcement.apply(parsed(...texts.flat()));
     for (const [at, { id, labels }] of neighbours.map((each) => identities.of(each)).entries())
@@ -280,13 +280,13 @@ test('the address of a DNS answer gets its entries from each kind of rule that c
   }
 });
 
-test('after any DNS answers under fixed rules, the entries are those of a computation from scratch', (t) => {
+test('after any DNS answers under fixed rules, the entries are those of a computation from scratch', async (t) => {
   const inputs = fc.tuple(
     random.wholeRules,
     random.neighbours,
     fc.array(random.namedAddress, { minLength: 5, maxLength: 5 }),
   );
-  for (const [texts, neighbours, answers] of fc.sample(inputs, sized(25, 1_500))) {
+  for (const [texts, neighbours, answers] of await fc.sample(inputs, { numRuns: sized(25, 1_500) })) {
     const [rig, identities] = [committed(t), new Identities([])];
     rig.enforcement.apply(parsed(...texts));
     for (const { id, labels } of neighbours.map((each) => identities.of(each))) {

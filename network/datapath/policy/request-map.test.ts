@@ -222,12 +222,12 @@ test('two sets are paired only if one connection can have both', (t) => {
   assert.deepEqual(pairs.toSorted(), ['0 1', '2 0', '2 1', '3 0', '4 0']);
 });
 
-test('after any series of policies, each peer has the rules of a fresh start, and old entries are gone', (t) => {
+test('after any series of policies, each peer has the rules of a fresh start, and old entries are gone', async (t) => {
   const client = fc.constantFrom<Name | undefined>('a', 'b', undefined);
   const rule = fc
     .tuple(client, fc.constantFrom('/1', '/2', undefined))
     .map(([name, path]) => from(name, http(path)));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(rule, { maxLength: 3 }), { maxLength: 5 }), (policies) => {
       const grown = start(t, []);
       const allowed = ({ requests, setOf }: typeof grown): unknown =>

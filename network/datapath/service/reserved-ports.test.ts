@@ -18,7 +18,7 @@ test('splits a range that the kernel has merged with adjacent ports', () => {
   assert.deepEqual(withoutRange('100-200', { first: 101, last: 199 }), ['100', '200']);
 });
 
-test('removes exactly the ports of the range', () => {
+test('removes exactly the ports of the range', async () => {
   const range = fc
     .tuple(fc.nat(40), fc.nat(40))
     .map(([a, b]) => ({ first: Math.min(a, b), last: Math.max(a, b) }));
@@ -27,7 +27,7 @@ test('removes exactly the ports of the range', () => {
       const [first = 0, last = first] = text.split('-').map(Number);
       return port >= first && port <= last;
     });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(range, { maxLength: 4 }), range, (others, ours) => {
       const list = others.map(({ first, last }) => (first === last ? `${first}` : `${first}-${last}`));
       const left = withoutRange(list.join(','), ours);

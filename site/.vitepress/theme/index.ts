@@ -1,3 +1,4 @@
+/// <reference types="vitepress/client" />
 /** VitePress's own theme with the reader's fonts, and the changes of style.css. */
 import './style.css';
 
