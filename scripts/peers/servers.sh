@@ -40,10 +40,13 @@ add() {
 
 # copy_libraries FILE: copies the libraries of a program to the same path in the image.
 copy_libraries() {
-  local library
+  local library path
   while read -r library; do
-    mkdir -p "$dir/$(dirname "${library#"$work/packages"}")"
-    cp -Ln "$library" "$dir/${library#"$work/packages"}"
+    path=${library#"$work/packages"}
+    # The image has no ld.so.conf, by which this machine may find a library elsewhere.
+    [[ $path == /lib* || $path == /usr/lib* ]] || path=/lib/$HOSTTYPE-linux-gnu/${path##*/}
+    mkdir -p "$dir/${path%/*}"
+    cp -Ln "$library" "$dir/$path"
   done < <(LD_LIBRARY_PATH=$(echo "$from"/lib/*-linux-gnu*) ldd "$1" 2>/dev/null | grep -oE '/[^ ]+' || true)
 }
 

@@ -42,7 +42,9 @@ export async function fillRoot(root: string, binaries: string[]): Promise<void> 
     const path = binary.includes('/') ? binary : await run(['which', binary]);
     rmSync(join(root, 'bin', basename(path)), { force: true });
     copyInto(root, path, join('bin', basename(path)));
-    for (const library of await librariesOf(path)) copyInto(root, library, library);
+    // The image has no ld.so.conf, by which this machine may find a library elsewhere.
+    for (const library of await librariesOf(path))
+      copyInto(root, library, /^(\/usr)?\/lib/.test(library) ? library : join('lib', basename(library)));
   }
   chmodSync(root, 0o755);
 }
