@@ -1449,7 +1449,7 @@ paths:
         default: { $ref: '#/components/responses/Error' }
     post:
       operationId: changeProtection
-      summary: Start learning, enforce what was learned, or end the protection
+      summary: Change the states or the rules of weir protect
       requestBody:
         required: true
         content: { application/json: { schema: { $ref: '#/components/schemas/ProtectionRequest' } } }
@@ -1458,10 +1458,11 @@ paths:
           description: What has changed, or would change
           content: { application/json: { schema: { $ref: '#/components/schemas/ProtectionChange' } } }
         default: { $ref: '#/components/responses/Error' }
+      x-checks: { bodyBytes: 16777216 }
   /v1/protection/export:
     get:
       operationId: exportProtection
-      summary: Get the rules of weir protect as labels and as a policy
+      summary: Get the rules of weir protect as a file, as labels and as a policy
       parameters:
         - {
             name: name,
@@ -1471,7 +1472,7 @@ paths:
           }
       responses:
         '200':
-          description: Both forms
+          description: All forms
           content: { application/json: { schema: { $ref: '#/components/schemas/ProtectionExport' } } }
         default: { $ref: '#/components/responses/Error' }
   /v1/review:
@@ -2169,12 +2170,14 @@ components:
         service: { type: string, description: Empty if it has none }
         networks: { type: array, items: { type: string }, description: Its networks of all drivers }
         isOnWeir: { type: boolean, description: Whether rules apply to an interface of its own }
+        series:
+          { type: string, description: 'If its name differs in each run, the name by which rules know it' }
         isOnBridge: { type: boolean, description: Present if rules apply to it on one of Docker's bridges }
-        startedAt: { type: string, description: 'With `isOnBridge`: the time of its last start, if known' }
+        startedAt: { type: string, description: 'With `isOnWeir`: the time of its last start, if known' }
         cutOff: { type: string, description: Why weir keeps it off its bridges }
         advice:
           type: array
-          description: What has no effect on its bridges, each with the remedy
+          description: 'What has no effect for it, each with the remedy, and what `weir protect --auto` waits for'
           items: { type: string }
         networkOf: { type: string, description: The container whose network namespace it uses }
         bypasses:
@@ -2201,7 +2204,7 @@ components:
         state:
           type: string
           description: '`shared`: see the container in `networkOf`. `none`: it has no network.'
-          enum: [open, learning, restricted, cut, shared, none, unknown]
+          enum: [open, learning, trial, restricted, cut, shared, none, unknown]
         allowsAll:
           { type: boolean, description: 'Present if it has default deny, but rules allow everything' }
         denials:
@@ -4137,9 +4140,12 @@ components:
       required: [name, state, since]
       properties:
         name: { type: string, description: 'A project, PROJECT/SERVICE, a container, or * for all others' }
-        state: { type: string, enum: [learning, enforced, 'off'] }
+        state: { type: string, enum: [learning, trial, enforced, 'off'] }
         since: { type: string, description: 'RFC 3339 in UTC' }
         until: { type: string, description: 'When learning ends by itself' }
+        autoSeconds:
+          { type: integer, description: 'If it takes its steps by itself, the quiet time before each' }
+        waitsFor: { type: string, description: 'With autoSeconds: its next step, or what keeps it from that' }
         watchedSeconds:
           { type: integer, description: 'In a change that enforces it, the time that its rules come from' }
     ProtectedRule:
@@ -4158,7 +4164,8 @@ components:
         entry:
           { type: string, description: 'As in weir.egress; also with the peer internet, or /icmp for ping' }
         decision: { type: string, description: 'The ID in the review' }
-        reason: { type: string, description: 'In a plan: why the entry allows more than was seen' }
+        group: { type: string, description: 'The ID of the group with which it was decided' }
+        reason: { type: string, description: 'Why the entry allows more than was seen' }
         until: { type: string, description: 'RFC 3339 in UTC' }
     Protection:
       type: object
@@ -4172,7 +4179,7 @@ components:
       additionalProperties: false
       required: [action]
       properties:
-        action: { type: string, enum: [learn, enforce, 'off', add, remove] }
+        action: { type: string, enum: [learn, trial, enforce, auto, 'off', add, remove, apply] }
         names:
           { type: array, items: { type: string }, description: 'Projects, PROJECT/SERVICE, or containers' }
         all: { type: boolean, description: 'In place of names' }
@@ -4181,14 +4188,14 @@ components:
             type: integer,
             minimum: 1,
             maximum: 31536000,
-            description: 'With learn: enforce after this time. Without it, what is enforced stays so',
+            description: 'With learn: enforce after this time. Without it, what is enforced stays so. With auto: the quiet time before each step; default: four days',
           }
         sinceSeconds:
           {
             type: integer,
             minimum: 1,
             maximum: 31536000,
-            description: 'With enforce: how much history to use. Default: since learning began',
+            description: 'With enforce or trial: how much history to use. Default: since learning began',
           }
         entries:
           {
@@ -4197,6 +4204,7 @@ components:
             description: 'With add or remove: the entries of the rules',
           }
         direction: { type: string, enum: [ingress, egress], description: 'With add. Default: egress' }
+        file: { type: string, description: 'With apply, in place of names: the text of a file of rules' }
         exact:
           {
             type: boolean,
@@ -4243,8 +4251,9 @@ components:
     ProtectionExport:
       type: object
       additionalProperties: false
-      required: [containers, notes, rules]
+      required: [containers, notes, rules, file]
       properties:
+        file: { type: string, description: 'The text of a file of rules, in YAML' }
         containers: { type: array, items: { $ref: '#/components/schemas/ProtectionLabels' } }
         notes: { type: array, items: { type: string }, description: 'What the labels lack' }
         rules: { type: array, items: { $ref: '#/components/schemas/Rule' } }
@@ -4255,10 +4264,18 @@ components:
       properties:
         id: { type: string, description: 'The same for a client, server and port, on all hosts' }
         kind:
-          { type: string, enum: [new, denied], description: 'new: it has passed while one end is learning' }
+          {
+            type: string,
+            enum: [new, trial, denied],
+            description: 'new: it has passed while one end is learning. trial: it has passed, but enforcing would deny it',
+          }
         client: { type: string }
         server: { type: string }
-        port: { type: string, description: 'Such as 443/tcp, or icmp; empty if the entry stands for many' }
+        port:
+          {
+            type: string,
+            description: 'Such as 443/tcp, icmp, or lookup; empty if the entry stands for many',
+          }
         firstSeen: { type: string, description: 'RFC 3339 in UTC' }
         lastSeen: { type: string, description: 'RFC 3339 in UTC' }
         count: { type: integer, description: 'Connections, or dropped packets and queries' }
@@ -4275,6 +4292,26 @@ components:
             description: 'What denying it adds; empty for the entry outside',
           }
         note: { type: string, description: 'Why it cannot be allowed, or what else to know' }
+        widths:
+          type: array
+          description: The other ways to allow it
+          items: { $ref: '#/components/schemas/ReviewWidth' }
+        group:
+          type: object
+          additionalProperties: false
+          description: Present if its client has further entries for the same domain or server
+          required: [id, name]
+          properties:
+            id: { type: string, description: 'Stands for all of them in a decision' }
+            name: { type: string, description: 'The domain or server' }
+    ReviewWidth:
+      type: object
+      additionalProperties: false
+      required: [name, allows]
+      properties:
+        name: { type: string, enum: [https, pattern, range, internet] }
+        allows: { type: array, items: { $ref: '#/components/schemas/ProtectedRule' } }
+        note: { type: string }
     Review:
       type: object
       additionalProperties: false
@@ -4289,6 +4326,12 @@ components:
       properties:
         action: { type: string, enum: [allow, deny, undo] }
         ids: { type: array, items: { type: string }, x-checks: { minItems: 1, maxItems: 2000 } }
+        width:
+          {
+            type: string,
+            enum: [https, pattern, range, internet],
+            description: 'With allow: one of the widths of the entries',
+          }
         seconds:
           {
             type: integer,

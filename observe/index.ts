@@ -15,7 +15,7 @@ export type { FlowFilter } from './monitor/monitor.ts';
 export type { FlowContainer, FlowNames } from './flow.ts';
 export { CLIENTS_PER_RANGE, type HostClient, mayBePrivate, privateRangeAround } from './host-clients.ts';
 export { assembleFlow, type FlowKind, type Occurrence } from './occurrence.ts';
-export { isGeneratedName } from './generated-names.ts';
+export { isGeneratedName } from '../base/identity/index.ts';
 export { Monitor } from './monitor/monitor.ts';
 export { hasPorts, protocolName } from './protocol.ts';
 export type { FlowSink, FlowSubscription } from './monitor/monitor.ts';

@@ -1,6 +1,6 @@
 /**
  * Finds the name by which `weir policy suggest` and `weir observe` refer to a container, from its labels. Replicas come
- * and go, so that name, the `subject`, is the container's service if it has one, and else the container's own name. For
+ * and go, so that name, the `subject`, is the container's service or series if it has one, and else the container's own name. For
  * example, the container `shop-web-1` of Compose becomes the subject `web` in the project `shop`.
  *
  * A container may belong to another weir cluster that is connected to this one. That cluster is not trusted, so its
@@ -12,6 +12,7 @@ import {
   NAME_LABEL,
   NETWORK_LABEL,
   POD_NAMESPACE_LABEL,
+  SERIES_LABEL,
   WORKLOAD_LABEL,
 } from '../base/identity/index.ts';
 import { labelValues, serviceSelector } from '../policy/index.ts';
@@ -43,8 +44,10 @@ export function isWritable({ cluster, subject }: Named): boolean {
 
 function namedIn(containerName: string, labels: readonly string[]): Named {
   const networks = labelValues(labels, NETWORK_LABEL);
-  const selector = serviceSelector({ labels }) ?? { [NAME_LABEL]: containerName };
-  const isService = !(NAME_LABEL in selector);
+  const [service, [series]] = [serviceSelector({ labels }), labelValues(labels, SERIES_LABEL)];
+  const selector =
+    service ?? (series === undefined ? { [NAME_LABEL]: containerName } : { [SERIES_LABEL]: series });
+  const isService = service !== undefined;
   // The selector of a service has its name first, and then its project.
   const [subject = '', ofService] = Object.values(selector);
   const project = isService ? ofService : labelValues(labels, POD_NAMESPACE_LABEL)[0];

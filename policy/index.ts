@@ -112,6 +112,7 @@ export type {
 } from './rule.ts';
 export { readDocuments } from './parse/document.ts';
 export type { Field } from './parse/field.ts';
+export { members } from './parse/shape.ts';
 export { parsePolicy } from './parse/parse.ts';
 export { type Grants, type GrantTable, NameGrants } from './resolve/name-grants.ts';
 export { type NamedPeer, NamedPeers } from './resolve/named-peers.ts';
@@ -151,7 +152,8 @@ export {
   sandboxLabels,
 } from './declared/sandbox-labels.ts';
 export { firewallLabel, parseFirewallRule } from './declared/firewall-rule.ts';
-export { isProtectRule, PROTECT_LABEL, withDeniedNames } from './protected-rules.ts';
+export { type ProtectEntry, protectEntryText, protectLines, type ProtectScope } from './protect-record.ts';
+export { isProtectRule, PROTECT_LABEL, protectRecord, withDeniedNames } from './protected-rules.ts';
 export { PING, withListedNames } from './declared/listed-names.ts';
 export { isDeclared } from './declared/origin.ts';
 export { isPortName, sharesTcpPort } from './parse/ports.ts';

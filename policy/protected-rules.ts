@@ -4,12 +4,18 @@
  */
 import { labelValues } from './advice/peers.ts';
 import { DENY_LABEL, denyRules } from './declared/egress-deny.ts';
+import { fromDescription, type ProtectRecord } from './protect-record.ts';
 import type { Rule } from './rule.ts';
 
 export const PROTECT_LABEL = 'weir:protect';
 
 export function isProtectRule({ labels = [] }: Rule): boolean {
   return labelValues(labels, PROTECT_LABEL).length > 0;
+}
+
+/** Returns what a rule of `weir protect` was made from; nothing for other rules. */
+export function protectRecord(rule: Rule): ProtectRecord {
+  return isProtectRule(rule) ? (rule.protect ?? fromDescription(rule.description ?? '')) : {};
 }
 
 /**

@@ -7,6 +7,7 @@
  * validated, and have canonical names, addresses and protocols. They can be serialized to JSON and parsed again without
  * a change.
  */
+import type { ProtectRecord } from './protect-record.ts';
 import type { Operations } from './requests/operations.ts';
 
 export type Operator = 'In' | 'NotIn' | 'Exists' | 'DoesNotExist';
@@ -241,6 +242,8 @@ export interface Rule {
   enableDefaultDeny?: { ingress?: boolean; egress?: boolean };
   /** Text that is added to the flow events of this rule. */
   log?: { value: string };
+  /** Only in the rules of `weir protect`: what it has made them from. */
+  protect?: ProtectRecord;
   /**
    * The source of a rule that can only restrict, such as a label. The rules of one source form a layer. If they turn on
    * default deny in a direction, a connection must be allowed by one of them and also by the rules without a source.

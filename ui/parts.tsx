@@ -115,6 +115,7 @@ export function State({ state }: Pick<api.ContainerDirection, 'state'>): JSX.Ele
   const looks: Record<string, string> = {
     restricted: 'allowed',
     learning: 'learning',
+    trial: 'learning',
     cut: 'denied',
     open: 'audited',
   };

@@ -208,17 +208,19 @@ const ProtectedRule = c.object({
   action: c.oneOf('allow', 'extend', 'deny', 'ignore'),
   entry: c.text(),
   decision: c.text(),
+  group: c.text(),
   reason: c.text(),
   until: c.text(),
 }, ['subject', 'direction', 'action', 'entry']);
 const ProtectionRequest = c.object({
-  action: c.oneOf('learn', 'enforce', 'off', 'add', 'remove'),
+  action: c.oneOf('learn', 'trial', 'enforce', 'auto', 'off', 'add', 'remove', 'apply'),
   names: c.orNull(c.list(c.text())),
   all: c.orNull(c.boolean),
   seconds: c.integer(1, 31536000),
   sinceSeconds: c.integer(1, 31536000),
   entries: c.orNull(c.list(c.text())),
   direction: c.oneOf('ingress', 'egress'),
+  file: c.text(),
   exact: c.orNull(c.boolean),
   only: c.orNull(c.list(ProtectedRule)),
   dryRun: c.orNull(c.boolean),
@@ -226,6 +228,7 @@ const ProtectionRequest = c.object({
 const ReviewDecision = c.object({
   action: c.oneOf('allow', 'deny', 'undo'),
   ids: c.list(c.text(), 1, 2000),
+  width: c.oneOf('https', 'pattern', 'range', 'internet'),
   seconds: c.integer(1, 31536000),
 }, ['action', 'ids']);
 const AllowRequest = c.object({
@@ -606,6 +609,7 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
   },
   changeProtection: {
     body: ProtectionRequest,
+    bodyBytes: 16777216,
   },
   exportProtection: {
     query: {

@@ -25,13 +25,13 @@ export function sinceSeconds(text: string): number {
 }
 
 /** Returns an option parser of commander for --for, which returns whole seconds. */
-export function forSeconds(maxDays: number): (text: string) => number {
+export function forSeconds(maxDays: number, flag = '--for'): (text: string) => number {
   return (text) => {
     const seconds = parseDuration(text);
     if (seconds === undefined)
-      throw usage(`--for: "${text}" is not a length of time`, 'write 30s, 10m or 1h30m');
+      throw usage(`${flag}: "${text}" is not a length of time`, 'write 30s, 10m or 1h30m');
     if (seconds < 1 || seconds > maxDays * 86_400)
-      throw usage(`--for: "${text}" is not between 1s and ${maxDays}d`);
+      throw usage(`${flag}: "${text}" is not between 1s and ${maxDays}d`);
     return Math.round(seconds);
   };
 }

@@ -237,13 +237,15 @@ export interface ListedContainer {
   networks: string[];
   /** Whether rules apply to an interface of its own */
   isOnWeir: boolean;
+  /** If its name differs in each run, the name by which rules know it */
+  series?: string;
   /** Present if rules apply to it on one of Docker's bridges */
   isOnBridge?: boolean;
-  /** With `isOnBridge`: the time of its last start, if known */
+  /** With `isOnWeir`: the time of its last start, if known */
   startedAt?: string;
   /** Why weir keeps it off its bridges */
   cutOff?: string;
-  /** What has no effect on its bridges, each with the remedy */
+  /** What has no effect for it, each with the remedy, and what `weir protect --auto` waits for */
   advice?: string[];
   /** The container whose network namespace it uses */
   networkOf?: string;
@@ -268,7 +270,7 @@ export interface Bypass {
 }
 export interface ContainerDirection {
   /** `shared`: see the container in `networkOf`. `none`: it has no network. */
-  state: 'open' | 'learning' | 'restricted' | 'cut' | 'shared' | 'none' | 'unknown';
+  state: 'open' | 'learning' | 'trial' | 'restricted' | 'cut' | 'shared' | 'none' | 'unknown';
   /** Present if it has default deny, but rules allow everything */
   allowsAll?: boolean;
   /** Denied packets and requests of the last hour. The replicas of a service count together. */
@@ -1818,11 +1820,15 @@ export interface BpfMetric {
 export interface ProtectedScope {
   /** A project, PROJECT/SERVICE, a container, or * for all others */
   name: string;
-  state: 'learning' | 'enforced' | 'off';
+  state: 'learning' | 'trial' | 'enforced' | 'off';
   /** RFC 3339 in UTC */
   since: string;
   /** When learning ends by itself */
   until?: string;
+  /** If it takes its steps by itself, the quiet time before each */
+  autoSeconds?: number;
+  /** With autoSeconds: its next step, or what keeps it from that */
+  waitsFor?: string;
   /** In a change that enforces it, the time that its rules come from */
   watchedSeconds?: number;
 }
@@ -1836,7 +1842,9 @@ export interface ProtectedRule {
   entry: string;
   /** The ID in the review */
   decision?: string;
-  /** In a plan: why the entry allows more than was seen */
+  /** The ID of the group with which it was decided */
+  group?: string;
+  /** Why the entry allows more than was seen */
   reason?: string;
   /** RFC 3339 in UTC */
   until?: string;
@@ -1846,19 +1854,21 @@ export interface Protection {
   rules: ProtectedRule[];
 }
 export interface ProtectionRequest {
-  action: 'learn' | 'enforce' | 'off' | 'add' | 'remove';
+  action: 'learn' | 'trial' | 'enforce' | 'auto' | 'off' | 'add' | 'remove' | 'apply';
   /** Projects, PROJECT/SERVICE, or containers */
   names?: string[];
   /** In place of names */
   all?: boolean;
-  /** With learn: enforce after this time. Without it, what is enforced stays so */
+  /** With learn: enforce after this time. Without it, what is enforced stays so. With auto: the quiet time before each step; default: four days */
   seconds?: number;
-  /** With enforce: how much history to use. Default: since learning began */
+  /** With enforce or trial: how much history to use. Default: since learning began */
   sinceSeconds?: number;
   /** With add or remove: the entries of the rules */
   entries?: string[];
   /** With add. Default: egress */
   direction?: 'ingress' | 'egress';
+  /** With apply, in place of names: the text of a file of rules */
+  file?: string;
   /** With enforce: learn no patterns of names, no ranges of ports, and no mail to any server */
   exact?: boolean;
   /** Add no other rules than these, which a dry run has shown */
@@ -1886,6 +1896,8 @@ export interface ProtectionLabels {
   };
 }
 export interface ProtectionExport {
+  /** The text of a file of rules, in YAML */
+  file: string;
   containers: ProtectionLabels[];
   /** What the labels lack */
   notes: string[];
@@ -1894,11 +1906,11 @@ export interface ProtectionExport {
 export interface ReviewEntry {
   /** The same for a client, server and port, on all hosts */
   id: string;
-  /** new: it has passed while one end is learning */
-  kind: 'new' | 'denied';
+  /** new: it has passed while one end is learning. trial: it has passed, but enforcing would deny it */
+  kind: 'new' | 'trial' | 'denied';
   client: string;
   server: string;
-  /** Such as 443/tcp, or icmp; empty if the entry stands for many */
+  /** Such as 443/tcp, icmp, or lookup; empty if the entry stands for many */
   port: string;
   /** RFC 3339 in UTC */
   firstSeen: string;
@@ -1912,6 +1924,20 @@ export interface ReviewEntry {
   denies?: ProtectedRule[];
   /** Why it cannot be allowed, or what else to know */
   note?: string;
+  /** The other ways to allow it */
+  widths?: ReviewWidth[];
+  /** Present if its client has further entries for the same domain or server */
+  group?: {
+    /** Stands for all of them in a decision */
+    id: string;
+    /** The domain or server */
+    name: string;
+  };
+}
+export interface ReviewWidth {
+  name: 'https' | 'pattern' | 'range' | 'internet';
+  allows: ProtectedRule[];
+  note?: string;
 }
 export interface Review {
   entries: ReviewEntry[];
@@ -1920,6 +1946,8 @@ export interface Review {
 export interface ReviewDecision {
   action: 'allow' | 'deny' | 'undo';
   ids: string[];
+  /** With allow: one of the widths of the entries */
+  width?: 'https' | 'pattern' | 'range' | 'internet';
   /** How long the decision holds. Default: always */
   seconds?: number;
 }

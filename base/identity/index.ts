@@ -60,3 +60,5 @@ export {
   WORKLOAD_LABEL,
 } from './pod-labels.ts';
 export { RESERVED, type ReservedName } from './reserved.ts';
+export { isGeneratedName } from './generated-names.ts';
+export { SERIES_LABEL, seriesOf } from './series.ts';

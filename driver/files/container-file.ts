@@ -4,6 +4,7 @@
  * API does not describe a container while dockerd is starting it, which is when weir needs to know.
  */
 import { existsSync, readFileSync } from 'node:fs';
+import { seriesOf } from '../../base/identity/index.ts';
 import { basename, join } from 'node:path';
 import { leadsToSender, readResolverFile } from '../../base/core/index.ts';
 import type { PrivateNames, WantedPort } from '../../network/endpoint/index.ts';
@@ -22,6 +23,7 @@ export interface ContainerFile {
   proxies: ProxyVariable[];
   /** The ID of the image, as in "sha256:…". */
   image: string;
+  series?: string | undefined;
   /** Digest of the image's manifest for the container's platform; empty unless containerd stores the images. */
   manifest: string;
   /** Storage driver, for example "overlay2". */
@@ -72,6 +74,9 @@ interface Content {
   State: { Pid: number; StartedAt?: string; FinishedAt: string; Health?: object | null; Error?: string };
   HasBeenStartedBefore?: boolean;
   Config: {
+    Image?: string;
+    Cmd?: string[] | null;
+    Tty?: boolean;
     Hostname?: string;
     Domainname?: string;
     Env?: string[] | null;
@@ -120,6 +125,10 @@ export function containerFile(folder: string, id: string): string {
   return `${folder}/containers/${id}/config.v2.json`; // not `join`, which is as slow as the `stat` of the file
 }
 
+function seriesIn({ Name, Config: { Image = '', Cmd, Tty = false } }: Content): string | undefined {
+  return seriesOf({ name: Name.slice(1), image: Image, program: Cmd?.[0] ?? '', hasTerminal: Tty });
+}
+
 /** Reads the file of a container in Docker's data folder. Throws if it does not exist or has an unknown format. */
 export function readContainerFile(folder: string, id: string): ContainerFile {
   const text = readFileSync(containerFile(folder, id), 'utf8');
@@ -133,6 +142,7 @@ export function readContainerFile(folder: string, id: string): ContainerFile {
     labels: content.Config.Labels ?? {},
     proxies: findProxyVariables(content.Config.Env ?? []),
     image: content.Image,
+    series: seriesIn(content),
     manifest: content.ImageManifest?.digest ?? '',
     storage: content.Driver,
     isRunning: content.State.Pid !== 0,

@@ -45,6 +45,10 @@ export class DockerImageFiles implements ImageFiles {
     return found && (found.config?.Labels ?? {});
   }
 
+  seriesOf(containerId: string): string | undefined {
+    return this.#file(containerId)?.series;
+  }
+
   namesOf(containerId: string): ReadonlyMap<string, string[]> {
     const networks = [...(this.#file(containerId)?.networks ?? [])];
     return new Map(networks.map(([name, { aliases }]) => [name, aliases]));

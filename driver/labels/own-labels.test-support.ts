@@ -5,6 +5,7 @@ import { OwnLabels, type OwnLabelsOptions } from './own-labels.ts';
 /** By default, it has an empty store and no files. */
 export function ownLabels(change: Partial<OwnLabelsOptions> = {}): OwnLabels {
   const files = {
+    seriesOf: () => undefined,
     imageLabelsOf: () => Promise.resolve(undefined),
     namesOf: () => new Map(),
     volumeSourcesOf: () => [],

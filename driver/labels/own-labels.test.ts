@@ -102,6 +102,7 @@ test('without the image, a service counts only if the names of the container con
   const task = { 'com.docker.swarm.service.name': 'api', 'com.docker.swarm.task.id': 'k3' };
   const labelsOf = async (all: Labels, name: string, network = 'other'): Promise<Labels> => {
     const files = {
+      seriesOf: () => undefined,
       imageLabelsOf: () => Promise.resolve(undefined),
       namesOf: () => new Map([[network, ['api']]]),
       volumeSourcesOf: () => [],
@@ -163,6 +164,7 @@ test('without the image, only a container that ran with all labels of its image 
 test("a container of `compose run` is marked, unless a network gives it its service's name", async () => {
   const isMarked = async (oneOff: string, ...names: string[][]): Promise<boolean> => {
     const files = {
+      seriesOf: () => undefined,
       imageLabelsOf: () => Promise.resolve({}),
       namesOf: () => new Map(names.map((each, at) => [`net${at}`, each])),
       volumeSourcesOf: () => [],

@@ -51,6 +51,9 @@ const NOT_INHERITED_BY_HOOKS: readonly string[] = [
   'weir.sources',
 ] satisfies LabelKey[];
 
+/** A container with one of these labels is in no series: it has a service, or is a sandbox with rules of its own. */
+const NAMING = [SERVICE, 'com.docker.swarm.service.name', 'weir.only-labels'];
+
 /** A container with all labels that Docker lists for it. */
 export interface LabelledContainer {
   id: string;
@@ -65,6 +68,7 @@ export interface LabelledContainer {
 export interface ImageFiles {
   /** Returns the labels of a container's image; undefined if the files do not have them. */
   imageLabelsOf(containerId: string): Promise<Labels | undefined>;
+  seriesOf(containerId: string): string | undefined;
   /** Returns the DNS names of a container by network name. */
   namesOf(containerId: string): ReadonlyMap<string, string[]>;
   /** Returns the containers that `--volumes-from` names by their full IDs, with undefined for one that is gone. */
@@ -121,6 +125,13 @@ export class OwnLabels {
    * with HostError IMAGE_UNKNOWN if the image's labels are to be ignored, but the image was gone before they were read.
    */
   async of(container: LabelledContainer, request: ImageRequest): Promise<CountedLabels> {
+    const counted = await this.#counted(container, request);
+    const hasOwnName = NAMING.some((key) => key in counted.labels);
+    const series = hasOwnName ? undefined : this.#options.files.seriesOf(container.id);
+    return series === undefined ? counted : { ...counted, series };
+  }
+
+  async #counted(container: LabelledContainer, request: ImageRequest): Promise<CountedLabels> {
     const { mode, files } = this.#options;
     const { labels, image } = container;
     if (!needsImage(labels, mode)) return { labels };

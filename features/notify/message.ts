@@ -4,7 +4,13 @@
  */
 
 /** The kinds of notifications with their headings, in the order in which a digest lists them. */
-const HEADINGS = { status: 'Status', denied: 'Denied', new: 'New', test: 'Test' } as const;
+const HEADINGS = {
+  status: 'Status',
+  denied: 'Denied',
+  trial: 'Would be denied',
+  new: 'New',
+  test: 'Test',
+} as const;
 /** The space for the lines of a digest. With title, footer and link, it stays below Discord's 2,000 characters. */
 const DIGEST_BYTES = 1500;
 const DIGEST_LINES = 10;
@@ -98,7 +104,7 @@ function pageLink(pageUrl: string, { notifications, omitted }: Batch): string {
 }
 
 function isForReview({ kind }: Notification): boolean {
-  return kind === 'new' || kind === 'denied';
+  return kind === 'new' || kind === 'trial' || kind === 'denied';
 }
 
 function notificationLine(notification: Notification): string {

@@ -71,6 +71,7 @@ export const READS: ReadonlyMap<string, Read> = new Map<string, Read>([
       client.call('tracePolicy', { body: JSON.parse(query.get('request') ?? '{}') as api.TraceRequest }),
   ],
   ['v1/protection', forwarded('getProtection')],
+  ['v1/protection/export', forwarded('exportProtection')],
   ['v1/review', (client, query) => client.call('getReview', { query: { outside: query.has('outside') } })],
   ['v1/status', forwarded('getStatus')],
 ]);

@@ -16,6 +16,7 @@ export const READ_OPERATIONS: readonly OperationId[] = [
   'getPolicyHistory',
   'getPolicyRevision',
   'getProtection',
+  'exportProtection',
   'getReview',
   'getStatus',
   'getSuggestionCoverage',

@@ -54,13 +54,13 @@ test('an entry that cannot work is refused with its reason, and changes nothing'
   for (const [name, entry, reason] of [
     ['shop/web', 'api.example:99999', /99999/],
     ['shop/web', 'https://api.example', /https/],
-    ['shop/web', 'api.example:443 GET /a', /not a peer with a port/],
+    ['shop/web', 'api.example:443 GET /a', /not one peer with a port/],
     ['shop/web', '@github', /@github/],
     ['shop/web', 'a=b#c', /a=b#c/],
     ['shop/web', ' ', /is empty/],
     ['shop/web', 'cahce:6379', /no such service/],
     ['shop/own', 'api.example:443', /a label or an imported rule/],
-    ['shop/db', 'ads.example:443/tcp', /denied in the review/],
+    ['shop/db', 'ads.example:443/tcp', /was denied/],
   ] as const)
     await assert.rejects(add(site, name, entry), { code: 'PROTECT_ENTRY_REFUSED', message: reason });
   await assert.rejects(add(site, 'shop/web', 'a.example:80', { direction: 'ingress' }), {

@@ -31,20 +31,23 @@ function refusal(entry: string, reason: string, hint: string): UserError {
   return new UserError('PROTECT_ENTRY_REFUSED', `entry ${JSON.stringify(entry)}: ${reason}`, { hint });
 }
 
-/** Throws UserError PROTECT_ENTRY_REFUSED unless the entry can stand in a list. */
-function check(entry: string, direction: Direction): void {
+/** Returns why an entry cannot stand in a list; undefined if it can. */
+export function entryProblem(
+  entry: string,
+  direction: Direction,
+  action: 'allow' | 'deny',
+): { reason: string; hint: string } | undefined {
+  const hint = 'write it as in api.example.com:443';
+  const plain = entry.replace(/ any-name$/, '');
   try {
-    toItems([entry], direction, 'allow');
+    toItems([entry], direction, action);
   } catch (error) {
     if (!(error instanceof UserError)) throw error;
-    throw refusal(entry, error.message, error.hint ?? 'write it as in api.example.com:443');
+    return { reason: error.message, hint: error.hint ?? hint };
   }
-  if (entry === NOTHING || entry.startsWith('@') || splitItem(entry).request !== '' || /[#\s]/.test(entry))
-    throw refusal(
-      entry,
-      'is not a peer with a port',
-      'write it as in api.example.com:443; presets and requests need a label',
-    );
+  if (entry === NOTHING || entry.startsWith('@') || /^$|[#,\s]/.test(plain))
+    return { reason: 'is not one peer with a port', hint: `${hint}; presets and requests need a label` };
+  return undefined;
 }
 
 /** Returns the containers that an entry's peer names; undefined if it names none by its name. */
@@ -126,8 +129,10 @@ function newAmong(lines: readonly Line[], present: readonly Line[]): Line[] {
     if (line.action === 'deny' && byKey.has(lineKey(line)))
       throw refusal(
         line.entry,
-        'it was denied in the review',
-        `first run \`weir review --undo ${line.decision}\``,
+        'it was denied',
+        line.decision === undefined
+          ? 'first take the denial back with --remove'
+          : `first run \`weir review --undo ${line.decision}\``,
       );
     if (line.action === 'allow' && line.until === undefined) byKey.delete(lineKey(line));
   }
@@ -144,7 +149,10 @@ export function planAddition(
   if (named.some(isEverything))
     throw refusal(entries.join(), 'cannot be added to all containers', 'name the projects or services');
   const texts = entries.flatMap(splitItems);
-  for (const entry of texts) check(entry, direction);
+  for (const entry of texts) {
+    const problem = entryProblem(entry, direction, 'allow');
+    if (problem !== undefined) throw refusal(entry, problem.reason, problem.hint);
+  }
   const targets = known.filter(({ selector }) => named.some((outer) => includes(outer, selector)));
   if (texts.length === 0 || targets.length === 0)
     throw refusal(

@@ -4,6 +4,7 @@ import { covers, INTERNET, isDnsEntry, isInternet, isWide, NOTHING } from './ent
 import type { PolicyView } from './policy-view.ts';
 import {
   DIRECTIONS,
+  findScope,
   type Known,
   type Line,
   lineKey,
@@ -15,8 +16,8 @@ import {
 } from './protection.ts';
 
 interface Options {
-  /** Whether the time of `--for` is over, so that no one reads the plan. */
-  isUnattended: boolean | undefined;
+  /** Set if no one reads the plan: the time of `--for` is over, or `--auto` takes a step. */
+  unattended: 'for' | 'auto' | undefined;
   /** Whether a line was in the plan that the user has confirmed. */
   isShown: (line: Line) => boolean;
 }
@@ -61,20 +62,24 @@ export function additions(
   view: PolicyView,
   wanted: readonly Line[],
   known: readonly Known[],
-  { isUnattended, isShown }: Options,
+  { unattended, isShown }: Options,
 ): Additions {
   const result: Additions = { lines: [], late: [], notes: [] };
   const byList = Map.groupBy(new Map(wanted.map((line) => [lineKey(line), line])).values(), listKey);
   const enforcedProjects = new Set(
     view.protection.lines.filter(isLearned).map(({ selector }) => selectorKey(projectSelector(selector))),
   );
+  // `--auto` gives the services of a project their first rules one by one, so there only the project's own scope counts.
+  const isOfEnforcedProject = (selector: Selector): boolean =>
+    unattended === 'auto'
+      ? findScope(view.protection.scopes, projectSelector(selector))?.services !== undefined
+      : unattended === 'for' && enforcedProjects.has(selectorKey(projectSelector(selector)));
   const add = (selector: Selector, direction: Direction): void => {
     const present = view.list(selector, direction);
     const seen = undecided(present, byList.get(listKey({ selector, direction })) ?? []);
     const wasEnforced = present.some(isLearned);
     // A scanner finds a published port within minutes, so learning again must not leave one open that was closed before.
-    const wasClosed =
-      wasEnforced || (isUnattended === true && enforcedProjects.has(selectorKey(projectSelector(selector))));
+    const wasClosed = wasEnforced || isOfEnforcedProject(selector);
     const isExposing = ({ entry }: Line): boolean =>
       wasClosed && direction === 'ingress' && splitItem(entry).peer === 'world';
     const [exposing, others] = [seen.filter(isExposing), seen.filter((line) => !isExposing(line))];

@@ -47,7 +47,7 @@ test('a connection that is first seen after the plan was shown is denied, and in
 test("the end of --for opens no new service's port to the internet, and is announced with what it has added", async () => {
   const site = await enforcedSite();
   const announced: string[] = [];
-  site.protector.onEnforced.add(
+  site.protector.onStep.add(
     ({ added, closes = [] }) => void announced.push(...added.map(({ entry }) => entry), ...closes),
   );
   await site.protect('learn', { names: ['shop'], seconds: 60 });

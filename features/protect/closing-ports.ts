@@ -55,7 +55,7 @@ export function closingPorts(
     return Array.from(
       byClients,
       ([clients, ports]) =>
-        `${portsText(ports)} of ${selectorName(labels)}: ${clients === '' ? 'closed to all clients outside' : `open only to ${clients}`}`,
+        `${portsText(ports)} of ${container.series ?? selectorName(labels)}: ${clients === '' ? 'closed to all clients outside' : `open only to ${clients}`}`,
     );
   });
   return [...new Set(sentences)];

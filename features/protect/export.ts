@@ -11,10 +11,10 @@ import {
   selectorKey,
   selectorName,
 } from './protection.ts';
-import { activeEntries } from './stored-rules.ts';
+import { activeEntries } from './list-rule.ts';
 
 /** Returns the labels of the enforced services and containers. */
-export function exportLabels({ scopes, lines }: Protection): Omit<api.ProtectionExport, 'rules'> {
+export function exportLabels({ scopes, lines }: Protection): Omit<api.ProtectionExport, 'rules' | 'file'> {
   const enforced = lines.filter(
     ({ selector, action }) => action !== 'ignore' && findScope(scopes, selector)?.state === 'enforced',
   );
@@ -51,7 +51,7 @@ function toLabels(lines: readonly Line[]): Record<string, string> {
     if (list.length === 0) continue;
     const { allowed, denied } = activeEntries(
       list.filter((line) => line.entry !== NOTHING && !omission(line)),
-      true,
+      'enforced',
     );
     labels[`weir.${direction}`] = allowed.flatMap(toLabelEntries).join(', ') || NOTHING;
     if (denied.length > 0) labels[DENY_KEY] = denied.join(', ');

@@ -18,7 +18,7 @@ test('a host refuses to join a cluster whose policy lacks its protection', async
     datapath: { enforcement: {} },
     policy: { rules, narrowing: { set: nothing }, onRequire: { add: nothing } },
     questions: { handle: nothing },
-    isLearning: { set: nothing },
+    protection: { set: nothing },
     membershipHooks: { guards },
   } as never);
   const joinWith = (value: object) => guards[0]!.checkJoin({ get: async () => ({ value }) });
@@ -67,7 +67,7 @@ test('closing the agent withdraws a timed permission', async () => {
 async function openOn(site: Site) {
   const records = { get: async () => undefined, put: async () => {}, delete: async () => {} };
   const policy = new PolicyRepository({ records, target: { apply: nothing, check: nothing } });
-  const hooks = { isLearning: (_name: string, _labels: readonly string[]): boolean => false };
+  const hooks = { stateOf: (_name: string, _labels: readonly string[]): string => 'off' };
   const events: string[] = [];
   const list = async () => ({ containers: site.listed });
   const subsystem = await protectSubsystem.open({
@@ -87,7 +87,8 @@ async function openOn(site: Site) {
     policyLabels: { rulesOf: () => [], requireProxyFor: nothing, use: async () => {} },
     collectSeen: async () => ({ seen: [], running: [], lookups: [], coveredSeconds: 0 }),
     questions: { handle: nothing, others: [] },
-    isLearning: { set: (isLearning: typeof hooks.isLearning) => (hooks.isLearning = isLearning) },
+    endpoints: { list: () => [] },
+    protection: { set: (given: object) => Object.assign(hooks, given) },
     membershipHooks: { guards: [] },
     audited: (_call: unknown, event: string, change: () => unknown) => (events.push(event), change()),
   } as never);
@@ -100,7 +101,9 @@ test('a command needs either names or all, and has a line in the audit log unles
   const site = new Site(['shop/web', 'blog/web']);
   const { hooks, events, change } = await openOn(site);
   const learners = (): string[] =>
-    [...site.members].flatMap(([id, { name, labels }]) => (hooks.isLearning(name, labels) ? id : []));
+    [...site.members].flatMap(([id, { name, labels }]) =>
+      hooks.stateOf(name, labels) === 'learning' ? id : [],
+    );
   for (const selection of [{}, { all: true, names: ['shop'] }])
     await assert.rejects(change({ action: 'learn', ...selection }), { code: 'REQUEST_INVALID' });
   await change({ action: 'learn', names: ['shop'], dryRun: true });

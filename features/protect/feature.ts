@@ -12,10 +12,12 @@ import {
   type Routes,
   type Task,
 } from '../../base/core/index.ts';
+import { SERIES_LABEL } from '../../base/identity/index.ts';
 import { auditLogSubsystem, defineSubsystem, type Feature } from '../../base/feature/index.ts';
 import { questionsSubsystem } from '../../cluster/feature.ts';
 import {
   datapathSubsystem,
+  endpointsSubsystem,
   extensionsSubsystem,
   networkApiSubsystem,
   policyLabelsSubsystem,
@@ -23,6 +25,8 @@ import {
   readySubsystem,
   redirectSubsystem,
 } from '../../network/feature.ts';
+import type { Datapath } from '../../network/datapath/index.ts';
+import type { Endpoints } from '../../network/endpoint/index.ts';
 import { type AuditedChange, POLICY_KEY, readLargeState } from '../../network/index.ts';
 import { monitorSubsystem } from '../../observe/feature.ts';
 import { namedBy } from '../../observe/index.ts';
@@ -32,9 +36,9 @@ import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
 import { notifySubsystem } from '../notify/feature.ts';
 import { psSubsystem } from '../ps/feature.ts';
 import { lookedUpSubsystem, suggestionsSubsystem } from '../suggest/feature.ts';
-import { NOTHING } from './entries.ts';
+import { stepTexts } from './auto/schedule.ts';
 import { gapWarning, requireKept } from './gaps.ts';
-import { containerState, isEverything } from './protection.ts';
+import { containerState, isEverything, type Member } from './protection.ts';
 import { Protector } from './protector.ts';
 import { withOneForScanners } from './review/decisions.ts';
 import { EntryFile } from './review/entry-file.ts';
@@ -44,12 +48,15 @@ const ENTRY_FILE = 'review.json';
 const DAY_SECONDS = 86_400;
 const UPDATE_MS = 5_000;
 const RETRY_MS = 5_000;
-const MAX_ANNOUNCED = 10;
+const MIGRATION_MS = 30_000;
 /** The longest wait for an end, because the clock may be set meanwhile. */
 const WAIT_MS = 10_000;
 const PROTECT_EVENTS = {
   learn: 'protect.learn',
+  trial: 'protect.trial',
   enforce: 'protect.enforce',
+  auto: 'protect.auto',
+  apply: 'protect.apply',
   off: 'protect.off',
   add: 'protect.add',
   remove: 'protect.remove',
@@ -62,6 +69,7 @@ export const protectSubsystem = defineSubsystem({
     questionsSubsystem,
     extensionsSubsystem,
     datapathSubsystem,
+    endpointsSubsystem,
     policyLabelsSubsystem,
     policySubsystem,
     networkApiSubsystem,
@@ -77,16 +85,13 @@ export const protectSubsystem = defineSubsystem({
     const nameSources = { ...inputs, datapath };
     const protector = new Protector({
       policy: inputs.policy,
+      nodeName: config.nodeName,
       questions: inputs.questions,
       collectSeen: inputs.collectSeen,
       context: datapath.enforcement.context,
       rulesOf: (labels) => policyLabels.rulesOf(labels),
-      members: () =>
-        datapath.endpoints
-          .list()
-          .flatMap(({ owner }) =>
-            owner?.containerName ? { name: owner.containerName, labels: owner.labels } : [],
-          ),
+      members: () => listMembers(datapath, inputs.endpoints),
+      isOfContainer: (address) => datapath.endpoints.hasAddress(address),
       withOwnNames: (flow) => withOwnNames(nameSources, flow),
       blockListOf: (name) => inputs.blockedNames.listOf(name),
       listContainers: async () => (await ps.list()).containers,
@@ -102,9 +107,10 @@ export const protectSubsystem = defineSubsystem({
       checkJoin: async (shared) =>
         requireKept(inputs.policy.rules, await readLargeState((await shared.get(POLICY_KEY))?.value)),
     });
-    inputs.isLearning.set(
-      (name, labels) => containerState(protector.view().protection, namedBy(name, labels)) === 'learning',
-    );
+    inputs.protection.set({
+      stateOf: (name, labels) => containerState(protector.view().protection, namedBy(name, labels)),
+      annotate: (containers) => protector.annotate(containers),
+    });
     const status = {
       protect: () =>
         protector.entries.isUnused
@@ -115,15 +121,28 @@ export const protectSubsystem = defineSubsystem({
   },
 });
 
+/** A container has its series among these labels also before any rule has made that a part of its identity. */
+function listMembers(datapath: Pick<Datapath, 'endpoints'>, endpoints: Pick<Endpoints, 'list'>): Member[] {
+  const series = new Map(endpoints.list().map((each) => [each.containerId, each.series]));
+  return datapath.endpoints.list().flatMap(({ owner }) => {
+    if (!owner?.containerName) return [];
+    const own = series.get(owner.containerId);
+    const labels =
+      own === undefined ? owner.labels : [...new Set([...owner.labels, `${SERIES_LABEL}=${own}`])];
+    return { name: owner.containerName, labels };
+  });
+}
+
 function protectRoutes(protector: Protector, audited: AuditedChange): Routes {
   return {
-    getProtection: ({ query }) => protector.get(query.name),
+    getProtection: ({ query }) => protector.list(query.name),
     exportProtection: ({ query }) => protector.export(query.name),
     getReview: ({ query }) => protector.review(query.outside),
     changeProtection: (call) => {
       const request = call.body();
       const { all = false, names = [], action, dryRun } = request;
-      if (all === names.length > 0) throw badRequest('select the containers: names, or all=true');
+      if (action !== 'apply' && all === names.length > 0)
+        throw badRequest('select the containers: names, or all=true');
       return dryRun
         ? protector.change(request)
         : audited(call, PROTECT_EVENTS[action], () => protector.change(request));
@@ -144,49 +163,36 @@ async function protectStatus(
   const count = (state: string): number =>
     protection.scopes.filter((each) => each.state === state && !isEverything(each.selector)).length;
   const details = { enforced: count('enforced'), learning: count('learning'), openEntries: open };
-  const message = `${details.enforced} enforced, ${details.learning} learning; ${open} for \`weir review\` on this host`;
+  const tried = count('trial') === 0 ? '' : `${count('trial')} in trial, `;
+  const message = `${details.enforced} enforced, ${tried}${details.learning} learning; ${open} for \`weir review\` on this host`;
   const warning = details.enforced === 0 ? undefined : gapWarning(await listHere(), protection);
   return warning === undefined
     ? { state: 'ok', message, details }
     : { state: 'warning', message: warning, details };
 }
 
-/** Says what the end of a timed learning has changed, because no one has seen its plan. */
-function endText({ scopes, added, closes = [] }: api.ProtectionChange): string {
-  const rules = added.flatMap(({ subject, direction, entry }) =>
-    entry === NOTHING ? [] : `${subject} ${direction} ${entry}`,
-  );
-  const listed =
-    rules.length > MAX_ANNOUNCED
-      ? [
-          ...rules.slice(0, MAX_ANNOUNCED),
-          `${rules.length - MAX_ANNOUNCED} more, which \`weir protect\` lists`,
-        ]
-      : rules;
-  return [
-    `the time of learning is over, and ${scopes.map(({ name }) => name).join(', ')} is enforced`,
-    `added: ${listed.join(', ') || 'nothing'}`,
-    ...closes,
-  ].join('; ');
-}
-
 /** Collects the open entries from the flows, saves them, and sends each new one to the webhooks. */
 export const reviewSubsystem = defineSubsystem({
   name: 'review',
-  needs: [protectSubsystem, monitorSubsystem, notifySubsystem],
-  open: ({ protector, config, flowLog, notifier, supervisor, log }) => {
+  needs: [protectSubsystem, datapathSubsystem, monitorSubsystem, notifySubsystem],
+  open: ({ protector, datapath, config, flowLog, notifier, supervisor, log }) => {
     const { entries } = protector;
     const file = new EntryFile(join(config.stateDir, ENTRY_FILE), entries);
     entries.onAdded.add(({ kind, id, client, server, port }) =>
       notifier.send({ kind, id, text: `${client} -> ${server} ${port}`.trim() }),
     );
-    protector.onEnforced.add((change) => {
-      const text = endText(change);
+    const announce = (text: string): void => {
       log.info(text);
       notifier.send({ kind: 'status', id: 'protect', text });
-    });
+    };
+    protector.onStep.add((change) => stepTexts(change).forEach(announce));
+    protector.schedule.onAnnounced.add(announce);
     const run = (): Promise<void> => protector.report().then(() => file.save());
-    const inputs = (): unknown[] => [entries.changes.entries, protector.view()];
+    const inputs = (): unknown[] => [
+      entries.changes.entries,
+      protector.view(),
+      datapath.endpoints.list().length,
+    ];
     const tasks = backgroundTasks(supervisor, [
       { name: 'save the entries of weir review', everyMs: UPDATE_MS, run, inputs },
     ]);
@@ -258,7 +264,32 @@ export const expirySubsystem = defineSubsystem({
   },
 });
 
+/** Takes the steps of `--auto`, and migrates the rules of weir 0.5.0 once all hosts can read the result. */
+export const stepsSubsystem = defineSubsystem({
+  name: 'steps of protection',
+  needs: [protectSubsystem, policySubsystem, networkApiSubsystem, auditLogSubsystem, readySubsystem],
+  open: ({ protector, policy, audited, auditLog, supervisor }) => {
+    const call = { audit: (change: AuditChange): void => auditLog.write({ origin: 'agent' }, change) };
+    const run = async (): Promise<number | undefined> => {
+      // No rule changes while a change waits for its confirmation.
+      if (policy.state.rollbackTo !== undefined) return undefined;
+      const migrate = protector.needsMigration ? await protector.prepareMigration() : undefined;
+      if (migrate !== undefined) await audited(call, 'protect.migrate', migrate);
+      await protector.schedule.check((step, waits) =>
+        audited(call, 'protect.step', () => protector.takeStep(step, waits)),
+      );
+      return protector.schedule.intervalMs ?? (protector.needsMigration ? MIGRATION_MS : undefined);
+    };
+    let task: Task | undefined;
+    policy.onChange.add(() => task?.wake());
+    return {
+      serve: () => void (task = supervisor.start({ name: 'take the next steps of weir protect', run })),
+      close: async () => task?.stop(),
+    };
+  },
+});
+
 export const protectFeature: Feature = {
-  subsystems: [reviewSubsystem, expirySubsystem],
+  subsystems: [reviewSubsystem, expirySubsystem, stepsSubsystem],
   stateFiles: [`${ENTRY_FILE}*`],
 };

@@ -1,6 +1,6 @@
 /** Finds the containers for which the rules of `weir protect` do not hold, such as one that a redeploy has put on the host's network. */
 import { type api, UserError } from '../../base/core/index.ts';
-import { NAME_LABEL } from '../../base/identity/index.ts';
+import { NAME_LABEL, SERIES_LABEL } from '../../base/identity/index.ts';
 import { PROJECT_LABEL, type Rule, SERVICE_LABELS } from '../../policy/index.ts';
 import { BRIDGES_OFF, cutNames } from '../ps/index.ts';
 import {
@@ -22,7 +22,8 @@ const OPENING: ReadonlySet<api.Bypass['kind']> = new Set([
 ]);
 const MAX_NAMED = 5;
 
-export function listedSelector({ project, service, name }: api.ListedContainer): Selector {
+export function listedSelector({ project, service, series, name }: api.ListedContainer): Selector {
+  if (series !== undefined) return { [SERIES_LABEL]: series, [NAME_LABEL]: name };
   return service === '' ? { [NAME_LABEL]: name } : { [SERVICE_LABELS[0]]: service, [PROJECT_LABEL]: project };
 }
 
@@ -60,7 +61,9 @@ export function gapWarning(
 ): string | undefined {
   const gaps = containers.flatMap((container) => {
     const selector = listedSelector(container);
-    if (findScope(scopes, selector)?.state !== 'enforced') return [];
+    const scope = findScope(scopes, selector);
+    // A new service cannot learn where rules do not hold.
+    if (scope?.state !== 'enforced' && scope?.isNew !== true) return [];
     const lacksRules = DIRECTIONS.some(
       (each) => container[each].state === 'open' && !container[each].allowsAll,
     );
@@ -68,7 +71,9 @@ export function gapWarning(
       container.bypasses.length === 0 && lacksRules
         ? [{ message: 'no rule selects it' }]
         : container.bypasses.filter(({ kind }) => OPENING.has(kind));
-    return reasons.length === 0 ? [] : withReasons(selectorName(selector), reasons);
+    return reasons.length === 0
+      ? []
+      : withReasons(container.series ? container.name : selectorName(selector), reasons);
   });
   if (gaps.length === 0) return undefined;
   return `enforced, but open: ${shortList(gaps)}; ${remedy(containers)}, or accept it with \`weir protect --off NAME\``;

@@ -125,13 +125,13 @@ test('a service with the whole internet gets no further entries for single ports
   assert.deepEqual((await site.protect('enforce')).added, []);
 });
 
-test('a new service that the user has accepted gets no port for the world by learning', async () => {
+test('a new service gets no port for the world when its time of learning ends', async () => {
   const site = await enforcedSite();
   site.run('shop/cache');
-  await site.decide('allow', 'denied shop/cache (new service)');
   await site.protect('learn', { names: ['shop'], seconds: 60 });
   site.expect(['203.0.113.5 shop/cache 80']);
-  await site.protect('enforce');
+  site.now += 60_000;
+  await site.protector.expire();
   site.expect([], ['203.0.113.5 shop/cache 80']);
 });
 

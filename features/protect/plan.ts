@@ -3,100 +3,93 @@
  * leaves what is enforced as it is, unless it has an end, and enforcing adds lines only for what has been learning.
  */
 import { type api, type Steps, UserError } from '../../base/core/index.ts';
-import { networkLabel } from '../../base/identity/index.ts';
-import { type Named, namedBy } from '../../observe/index.ts';
-import { type Seen, serviceId } from '../suggest/index.ts';
 import { planAddition } from './add.ts';
-import { additions } from './additions.ts';
-import { bridgeNotes } from './bridge-notes.ts';
-import { closingPorts } from './closing-ports.ts';
-import { isDnsEntry } from './entries.ts';
+import { planFile } from './apply.ts';
+import { DEFAULT_QUIET_SECONDS } from './auto/waits.ts';
+import { closing, enforce, type Plan } from './enforce.ts';
 import { gapNotes, listedSelector } from './gaps.ts';
-import { learn } from './learn.ts';
+import { type Facts, findSelectors, knownContainers } from './known.ts';
 import type { PolicyView } from './policy-view.ts';
 import {
+  distinct,
   findScope,
   includes,
   isEverything,
-  isPassing,
-  isProtectable,
+  isProject,
   type Known,
   type Line,
-  lineView,
-  type Member,
   projectSelector,
   type Protection,
   type Scope,
   type Selector,
   selectorKey,
   selectorName,
+  timeText,
 } from './protection.ts';
-import { withRanges } from './widen.ts';
 
-/** What all hosts know. */
-export interface Facts {
-  now: number;
-  members: readonly Member[];
-  /** The containers on all kinds of networks. */
-  listed: readonly api.ListedContainer[];
-  /** It is empty unless the request enforces. */
-  seen: Seen;
-  /** The lines for the pings that have passed. `seen` has only what has a port. */
-  pings: readonly Line[];
-  /** The open entries of the review. */
-  entries: readonly { client: string; server: string; firstSeen: number }[];
-}
-
-export interface Plan {
-  protection: Protection;
-  scopes?: (Scope & { watchedSeconds?: number })[];
-  notes?: string[];
-  /** The published ports that the plan closes. */
-  closes?: string[];
-  /** The lines that it leaves out, because the user has confirmed a plan without them. */
-  late?: Line[];
-}
-
-export const timeText = (ms: number): string => new Date(ms).toISOString();
-
-/** Throws UserError PROTECT_NOT_FOUND. */
+/** Throws UserError PROTECT_NOT_FOUND, PROTECT_ENTRY_REFUSED or POLICY_INVALID. */
 export function* planChange(view: PolicyView, request: api.ProtectionRequest, facts: Facts): Steps<Plan> {
-  const { protection } = view;
+  const [{ protection }, { action, entries = [] }] = [view, request];
   const known = knownContainers(protection, facts);
   const named = namedSelectors(request, protection, known, facts.listed);
   const since = timeText(facts.now);
-  if (request.action === 'off') return turnOff(protection, named, since);
-  if (request.action === 'remove') return removeEntries(protection, named, request.entries ?? []);
-  if (request.action === 'add') {
-    const { lines, scopes } = planAddition(view, { named, known, since }, request);
-    const after = {
-      scopes: distinct([...protection.scopes, ...scopes]),
-      lines: [...protection.lines, ...lines],
-    };
-    return {
-      scopes: distinct(scopes),
-      protection: after,
-      closes: closing(view, after, known, facts),
-      notes: gapNotes(facts.listed, named),
-    };
+  if (action === 'off') return turnOff(protection, named, since);
+  if (action === 'remove') return removeEntries(protection, named, entries);
+  if (action === 'apply') {
+    const plan = planFile(protection, request.file ?? '', since);
+    return { ...plan, closes: closing(view, plan.protection, known, facts) };
   }
-  const targets = listTargets(protection, named, known);
-  const others = findScope(protection.scopes, {}) === undefined && request.all === true;
-  const plan: Plan =
-    request.action === 'learn'
-      ? { protection, scopes: startLearning(protection, targets, facts.now, request.seconds) }
-      : yield* enforce(view, { targets, known }, request, facts);
-  const scopes = [
-    ...(plan.scopes ?? []),
-    ...(others ? [{ selector: {}, state: 'learning', since } as const] : []),
-  ];
-  const notes = [...(plan.notes ?? []), ...gapNotes(facts.listed, named)];
-  return {
-    ...plan,
-    scopes,
-    notes,
-    protection: { ...plan.protection, scopes: distinct([...protection.scopes, ...scopes]) },
-  };
+  const plan =
+    action === 'add'
+      ? planEntries(view, { named, known }, request, facts)
+      : yield* planStates(view, { named, known }, request, facts);
+  return { ...plan, notes: [...(plan.notes ?? []), ...gapNotes(facts.listed, named)] };
+}
+
+interface About {
+  named: readonly Selector[];
+  known: readonly Known[];
+}
+
+function withScopes({ scopes, lines }: Protection, changed: readonly Scope[]): Plan {
+  return { scopes: distinct(changed), protection: { scopes: distinct([...scopes, ...changed]), lines } };
+}
+
+function planEntries(view: PolicyView, about: About, request: api.ProtectionRequest, facts: Facts): Plan {
+  const { lines, scopes } = planAddition(view, { ...about, since: timeText(facts.now) }, request);
+  const plan = withScopes({ ...view.protection, lines: [...view.protection.lines, ...lines] }, scopes);
+  return { ...plan, closes: closing(view, plan.protection, about.known, facts) };
+}
+
+function* planStates(
+  view: PolicyView,
+  about: About,
+  request: api.ProtectionRequest,
+  facts: Facts,
+): Steps<Plan> {
+  const [{ protection }, { action, all, seconds }, { named, known }] = [view, request, about];
+  const targets = listTargets(protection, about);
+  if (action === 'auto')
+    return withScopes(
+      protection,
+      startAuto(protection, [...targets, ...(all ? [{}] : [])], facts.now, seconds),
+    );
+  const others: Scope[] =
+    all && findScope(protection.scopes, {}) === undefined
+      ? [{ selector: {}, state: 'learning', since: timeText(facts.now) }]
+      : [];
+  if (action === 'learn')
+    return withScopes(protection, [...startLearning(protection, targets, facts.now, seconds), ...others]);
+  // A trial opens what is enforced, so that has to be named itself.
+  const isNamed = (selector: Selector): boolean =>
+    named.some((each) => selectorKey(each) === selectorKey(selector));
+  const chosen = targets.filter(
+    (each) =>
+      action === 'enforce' || isNamed(each) || findScope(protection.scopes, each)?.state !== 'enforced',
+  );
+  const state = action === 'trial' ? 'trial' : 'enforced';
+  const plan = yield* enforce(view, { targets: chosen, known }, { ...request, state }, facts);
+  return { ...plan, ...withScopes(plan.protection, others), scopes: [...(plan.scopes ?? []), ...others] };
 }
 
 function namedSelectors(
@@ -108,72 +101,20 @@ function namedSelectors(
   // A service that is on no weir network cannot be protected, but it can be taken out of a protected project.
   const others =
     action === 'off'
-      ? listed.map((each) => ({ name: each.name, labels: [], selector: listedSelector(each) }))
+      ? listed.flatMap((each) =>
+          each.series ? [] : { name: each.name, labels: [], selector: listedSelector(each) },
+        )
       : [];
   return all === true
     ? [{}]
     : names.flatMap((name) => findSelectors(name, protection, [...known, ...others]));
 }
 
-/** Keeps the last one for each selector. */
-function distinct<Item extends { selector: Selector }>(items: readonly Item[]): Item[] {
-  return [...new Map(items.map((item) => [selectorKey(item.selector), item])).values()];
-}
-
-function knownContainers({ scopes }: Protection, { members, seen }: Facts): Known[] {
-  const running = members.flatMap((member) => {
-    const named = namedBy(member.name, member.labels);
-    const isSandbox = member.labels.includes('weir:only-labels=true');
-    return isProtectable(named) && !isSandbox ? { ...member, selector: named.selector } : [];
-  });
-  const isRunning = new Set(members.map(({ name, labels }) => serviceId(namedBy(name, labels))));
-  const ended = [...Map.groupBy(seen.seen, serviceId)].flatMap(([id, connections]) => {
-    const named = connections[0]!;
-    if (isRunning.has(id) || !isProtectable(named) || isPassing(named)) return [];
-    const scope = findScope(scopes, named.selector);
-    const since = scope !== undefined && isEverything(scope.selector) ? Date.parse(scope.since) : 0;
-    return connections.some(({ lastSeen }) => lastSeen >= since) ? endedContainer(named) : [];
-  });
-  return [...running, ...ended];
-}
-
-function endedContainer({ subject, selector, networks }: Named): Known {
-  const labels = [...Object.entries(selector).map((pair) => pair.join('=')), ...networks.map(networkLabel)];
-  return { name: subject, labels, selector };
-}
-
-/**
- * Returns what a name stands for. A project comes before a container of the same name, which usually is a part of it.
- * @error PROTECT_NOT_FOUND `weir protect` has got a name that is no Compose project, `PROJECT/SERVICE` or container for which
- * rules hold, or an entry that is not among its rules. `weir ps` lists the containers, and `weir protect` the rules.
- */
-export function findSelectors(
-  name: string,
-  { scopes, lines }: Protection,
-  known: readonly Known[],
-): Selector[] {
-  const all = [...scopes, ...known, ...lines.filter(({ action }) => action === 'allow')]
-    .flatMap(({ selector }) => [{ selector }, { selector: projectSelector(selector) }])
-    .filter(({ selector }) => !isEverything(selector) && selectorName(selector) === name);
-  const found = distinct(all.length > 0 ? all : known.filter((each) => each.name === name));
-  if (found.length > 0) return found.map(({ selector }) => selector);
-  throw new UserError(
-    'PROTECT_NOT_FOUND',
-    `no project or container ${JSON.stringify(name)} runs where rules hold`,
-    {
-      hint: '`weir ps` lists the containers, and one on a bridge must first learn with `weir protect NAME`, which runs `weir bridges on`',
-    },
-  );
-}
-
 /** Returns the scopes that a command is about. One that the user has turned off counts only if it is named itself. */
-function listTargets(
-  { scopes }: Protection,
-  named: readonly Selector[],
-  known: readonly Known[],
-): Selector[] {
+function listTargets({ scopes }: Protection, { named, known }: About): Selector[] {
   const projects = known.map(({ selector }) => ({ selector: projectSelector(selector) }));
-  const inside = [...projects, ...scopes].filter(
+  const newServices = known.filter(({ selector }) => findScope(scopes, selector)?.isNew);
+  const inside = [...projects, ...scopes, ...newServices].filter(
     ({ selector }) =>
       named.some((outer) => includes(outer, selector)) && findScope(scopes, selector)?.state !== 'off',
   );
@@ -193,88 +134,33 @@ function startLearning(
     const isProtected = former !== undefined && former.state !== 'off' && !isEverything(former.selector);
     if (isProtected && seconds === undefined) return [];
     const since = former?.state === 'learning' ? former.since : timeText(now);
-    return {
-      selector,
-      state: 'learning',
-      since,
-      ...(seconds !== undefined && { until: timeText(now + seconds * 1000) }),
-    };
+    const until = seconds === undefined ? {} : { until: timeText(now + seconds * 1000) };
+    return { ...keptOf(former, selector), selector, state: 'learning', since, ...until };
   });
 }
 
-/** Returns when a project or container that has appeared after `--all` was first seen; Infinity if it never was. */
-function firstSeen(selector: Selector, entries: Facts['entries']): number {
-  const name = selectorName(selector);
-  const isOwn = (end: string): boolean => [name, `/${name}`].includes(end) || end.startsWith(`${name}/`);
-  const own = entries.filter(({ client, server }) => isOwn(client) || isOwn(server));
-  return own.reduce((first, entry) => Math.min(first, entry.firstSeen), Infinity);
+/** Returns what a scope keeps when its state changes. */
+function keptOf(former: Scope | undefined, selector: Selector): Pick<Scope, 'services' | 'autoSeconds'> {
+  const { services, autoSeconds } = former ?? {};
+  return { ...(services && isProject(selector) && { services }), ...(autoSeconds && { autoSeconds }) };
 }
 
-function* enforce(
-  view: PolicyView,
-  { targets, known }: { targets: readonly Selector[]; known: readonly Known[] },
-  { sinceSeconds, only, exact, isUnattended }: Partial<api.ProtectionRequest> & { isUnattended?: true },
-  facts: Facts,
-): Steps<Plan> {
-  const { now, seen, pings, listed, entries } = facts;
-  const { scopes: former, lines } = view.protection;
-  const starts = new Map<Scope | undefined, number>();
-  const scopes = targets.flatMap((selector) => {
-    const { state, since = '', selector: outer = selector } = findScope(former, selector) ?? {};
-    if (state === 'enforced' && sinceSeconds === undefined) return [];
-    const ofLearning = state === 'learning' ? Date.parse(since) : 0;
-    const start = sinceSeconds === undefined ? ofLearning : now - sinceSeconds * 1000;
-    const isLater = sinceSeconds === undefined && state === 'learning' && isEverything(outer);
-    const watchedMs = now - Math.max(start, isLater ? firstSeen(selector, entries) : 0);
-    const watchedSeconds = Math.floor(Math.max(0, Math.min(watchedMs / 1000, seen.coveredSeconds)));
-    const scope = { selector, state: 'enforced' as const, since: timeText(now), watchedSeconds };
-    starts.set(scope, start);
-    return scope;
+/** Starts learning where nothing is protected. Everything else keeps its state, and goes on from there. */
+function startAuto(
+  { scopes }: Protection,
+  targets: readonly Selector[],
+  now: number,
+  autoSeconds = DEFAULT_QUIET_SECONDS,
+): Scope[] {
+  return targets.flatMap((selector): Scope | [] => {
+    const former = findScope(scopes, selector);
+    if (former === undefined || former.state === 'off')
+      return { selector, state: 'learning', since: timeText(now), autoSeconds };
+    if (former.autoSeconds === autoSeconds) return [];
+    const { services: _services, isNew: _isNew, ...kept } = former;
+    return { ...kept, ...keptOf(former, selector), selector, autoSeconds };
   });
-  const all = distinct<Scope>([...former, ...scopes]);
-  const sinceOf = (selector: Selector): number => starts.get(findScope(all, selector)) ?? Infinity;
-  const learned = yield* learn(seen, view, { sinceOf, isExact: exact });
-  const wanted = [...(exact === true ? learned.lines : withRanges(learned.lines, listed)), ...pings];
-  const shown = only && new Set(only.map(ruleText));
-  const added = additions(
-    view,
-    wanted,
-    known.filter(({ selector }) => sinceOf(selector) < Infinity),
-    {
-      isUnattended,
-      isShown: (line) => shown?.has(ruleText(lineView(line))) ?? true,
-    },
-  );
-  const protection = { scopes: all, lines: [...lines, ...added.lines] };
-  return {
-    scopes,
-    protection,
-    late: added.late,
-    closes: closing(view, protection, known, facts),
-    notes: [
-      ...added.notes,
-      ...learned.notes,
-      ...(added.lines.some(isChecked) ? [NAME_NOTE] : []),
-      ...bridgeNotes(listed, added.lines, former),
-    ],
-  };
 }
-
-function closing(view: PolicyView, after: Protection, known: readonly Known[], { listed }: Facts): string[] {
-  const byName = new Map(known.map((each) => [each.name, each]));
-  return closingPorts(
-    listed,
-    [view.protection, after],
-    ({ name }) => byName.has(name) && !view.hasOwnRules(byName.get(name)!, 'ingress'),
-  );
-}
-
-const NAME_NOTE =
-  'on ports 80 and 443, a client is denied if it sends another name than it has resolved; `weir review` lists it';
-const isChecked = ({ entry }: Line): boolean => isDnsEntry(entry) && /:(80|443)\/tcp$/.test(entry);
-
-const ruleText = ({ subject, direction, entry }: api.ProtectedRule): string =>
-  `${subject} ${direction} ${entry}`;
 
 function turnOff(protection: Protection, named: readonly Selector[], since: string): Plan {
   const isNamed = ({ selector }: Scope | Line): boolean => named.some((outer) => includes(outer, selector));
@@ -330,7 +216,7 @@ export function* planExpiry(view: PolicyView, facts: Facts, time = facts.now): S
   const plan = yield* enforce(
     view,
     { targets, known: knownContainers(view.protection, facts) },
-    { isUnattended: true },
+    { state: 'enforced', unattended: 'for' },
     facts,
   );
   const lines = plan.protection.lines.filter(

@@ -1,16 +1,20 @@
 /**
  * One revision of the policy, as `weir protect` and `weir review` ask about it: whose rules decide on a direction of a
  * container, and whether they allow a connection. It needs only labels, so the container may run on any host, or not at all.
+ * A service in trial counts as enforced.
  */
-import { FIRST_ENDPOINT_IDENTITY, NAME_LABEL } from '../../base/identity/index.ts';
+import { UDP } from '../../base/core/index.ts';
+import { FIRST_ENDPOINT_IDENTITY, NAME_LABEL, RESERVED } from '../../base/identity/index.ts';
 import {
   compile,
   type CompiledRule,
   type Direction,
   isProtectRule,
   type PolicyContext,
+  resolvableNames,
   type Rule,
   RuleIndex,
+  selectsName,
   trace,
   type TraceQuery,
   type TraceResult,
@@ -18,12 +22,14 @@ import {
 } from '../../policy/index.ts';
 import { cutNames } from '../ps/index.ts';
 import { type Line, listKey, type Member, type Protection, type Selector } from './protection.ts';
-import { readProtection } from './stored-rules.ts';
+import { readProtection, withProtection } from './stored-rules.ts';
+import type { Surroundings } from './subjects.ts';
 
 export interface ViewSources {
   /** Returns the rules that a container has from its labels and networks. */
   rulesOf: (labels: readonly string[]) => Rule[];
   context: PolicyContext;
+  surroundings(): Surroundings;
 }
 
 /** Returns a container's labels with its name, which its identity has only once a rule uses it. */
@@ -86,9 +92,34 @@ export class PolicyView {
     return trace(compile(rules, context.cluster?.()), { ...query, side }, context);
   }
 
+  /** Whether a container may look up a name at its own DNS servers. */
+  mayResolve(labels: readonly string[], name: string): boolean {
+    const { context } = this.#sources;
+    const policy = compile(
+      this.#selecting(labels).map(({ rule }) => rule),
+      context.cluster?.(),
+    );
+    const query = {
+      server: { id: RESERVED.world, labels: ['reserved:world'] },
+      sameNetwork: false,
+      protocol: UDP,
+    };
+    const lists = resolvableNames(policy, { id: FIRST_ENDPOINT_IDENTITY, labels }, query, context);
+    return lists.every((list) => list.some((selector) => selectsName(selector, name)));
+  }
+
+  #onPaper(): readonly Rule[] {
+    const { scopes, lines } = this.protection;
+    if (!scopes.some(({ state }) => state === 'trial')) return this.#rules;
+    const enforced = scopes.map((scope) =>
+      scope.state === 'trial' ? { ...scope, state: 'enforced' as const } : scope,
+    );
+    return withProtection(this.#rules, { scopes: enforced, lines }, this.#sources.surroundings());
+  }
+
   #selecting(labels: readonly string[]): CompiledRule[] {
     const cluster = this.#sources.context.cluster?.();
-    this.#index ??= RuleIndex.of(compile(withDeniedNames(this.#rules), cluster).rules);
+    this.#index ??= RuleIndex.of(compile(withDeniedNames(this.#onPaper()), cluster).rules);
     return [
       ...this.#index.selecting({ id: FIRST_ENDPOINT_IDENTITY, labels }),
       ...compile(this.#sources.rulesOf(labels), cluster).rules,

@@ -3,22 +3,33 @@
  *
  * Everything is keyed by a "selector", the labels that its containers have. That of a service contains that of its project,
  * and the empty one stands for all containers. The most specific scope decides. For example, with the scopes `*` (learning),
- * `shop` (enforced) and `shop/vpn` (off), a new service of shop is restricted, and a new project learns.
+ * `shop` (enforced) and `shop/vpn` (off), the other services of shop are restricted, and a new project learns. So does a
+ * service that shop did not have when it was enforced (new-services.ts).
  */
 import type { api } from '../../base/core/index.ts';
-import { NAME_LABEL } from '../../base/identity/index.ts';
+import { NAME_LABEL, SERIES_LABEL } from '../../base/identity/index.ts';
 import { isGeneratedName, isPod, type Named } from '../../observe/index.ts';
-import { type Direction, PROJECT_LABEL, SERVICE_LABELS, STACK_LABEL } from '../../policy/index.ts';
+import {
+  type Direction,
+  PROJECT_LABEL,
+  type ProtectEntry,
+  type ProtectScope,
+  SERVICE_LABELS,
+  STACK_LABEL,
+} from '../../policy/index.ts';
 
 export type Selector = Readonly<Record<string, string>>;
 
-export interface Scope extends Omit<api.ProtectedScope, 'name' | 'watchedSeconds'> {
+export interface Scope extends ProtectScope {
   selector: Selector;
+  /** Set for a new service, whose scope is not stored. */
+  isNew?: true;
 }
 
 /** One line in the list of a service or container, such as "allow db@shop:5432/tcp". */
-export interface Line extends Omit<api.ProtectedRule, 'subject'> {
+export interface Line extends ProtectEntry {
   selector: Selector;
+  direction: Direction;
 }
 
 export interface Protection {
@@ -39,9 +50,9 @@ export interface Known extends Member {
 
 export const DIRECTIONS: readonly Direction[] = ['ingress', 'egress'];
 const PROJECT_KEYS = [PROJECT_LABEL, STACK_LABEL];
-const NAME_KEYS = [...PROJECT_KEYS, ...SERVICE_LABELS, NAME_LABEL];
+const NAME_KEYS = [...PROJECT_KEYS, ...SERVICE_LABELS, SERIES_LABEL, NAME_LABEL];
 
-/** Returns `shop`, `shop/web`, a container's name, or `*`. */
+/** Returns `shop`, `shop/web`, the name of a container or series, or `*`. */
 export function selectorName(selector: Selector): string {
   return NAME_KEYS.flatMap((key) => selector[key] ?? []).join('/') || '*';
 }
@@ -69,12 +80,51 @@ export function projectSelector(selector: Selector): Selector {
   return key === undefined ? selector : { [key]: selector[key]! };
 }
 
+export function isProject(selector: Selector): boolean {
+  return Object.keys(selector).length === 1 && PROJECT_KEYS.some((key) => key in selector);
+}
+
+/** Returns the key of the label that names the services of a project or stack. */
+export function serviceKey(selector: Selector): string {
+  return SERVICE_LABELS[STACK_LABEL in selector ? 1 : 0];
+}
+
+/** Returns the names of those services among the items that are in a project. */
+export function servicesIn(project: Selector, items: readonly { selector: Selector }[]): string[] {
+  const key = serviceKey(project);
+  return [...new Set(items.flatMap(({ selector }) => (includes(project, selector) && selector[key]) || []))];
+}
+
 export function findScope(scopes: readonly Scope[], selector: Selector): Scope | undefined {
   const size = (scope: Scope): number => Object.keys(scope.selector).length;
-  return scopes
+  const found = scopes
     .filter((scope) => includes(scope.selector, selector))
     .toSorted((a, b) => size(b) - size(a))[0];
+  if (found?.services === undefined || !hasRules(found)) return found;
+  const key = serviceKey(found.selector);
+  const service = selector[key];
+  if (service === undefined || found.services.includes(service)) return found;
+  const { since, autoSeconds } = found;
+  return {
+    selector: { [key]: service, ...found.selector },
+    state: 'learning',
+    since,
+    isNew: true,
+    ...(autoSeconds && { autoSeconds }),
+  };
 }
+
+/** Whether a scope is past learning. */
+export function hasRules(scope: Pick<Scope, 'state'> | undefined): boolean {
+  return scope?.state === 'enforced' || scope?.state === 'trial';
+}
+
+/** Keeps the last one for each selector. */
+export function distinct<Item extends { selector: Selector }>(items: readonly Item[]): Item[] {
+  return [...new Map(items.map((item) => [selectorKey(item.selector), item])).values()];
+}
+
+export const timeText = (ms: number): string => new Date(ms).toISOString();
 
 /** Whether an entry can name a container. A service label that is written by hand could contain a second entry. */
 export function hasPlainName(named: Named): boolean {
@@ -105,7 +155,13 @@ export function lineKey(line: Line): string {
   return `${listKey(line)} ${line.entry}`;
 }
 
-export function scopeView({ selector, ...scope }: Scope): api.ProtectedScope {
+export function scopeView({
+  selector,
+  services: _services,
+  awaitsStart: _awaitsStart,
+  isNew: _isNew,
+  ...scope
+}: Scope): api.ProtectedScope {
   return { name: selectorName(selector), ...scope };
 }
 

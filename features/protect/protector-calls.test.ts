@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DB_OUT, enforcedSite, Site } from './site.test-support.ts';
 
-const NO_REPORT = { entries: [], members: [] };
+const NO_REPORT = { entries: [], members: [], format: 2 };
 
 async function callsOf(site: Site, work: () => Promise<unknown>): Promise<string[]> {
   site.calls.length = 0;
@@ -27,18 +27,18 @@ test('a change gives the full timeout only to a host whose release is unknown, a
   assert.deepEqual(await change(), ['ask two with the full timeout']);
 });
 
-test('connections and other hosts are asked only when learning ends, and new rules are prepared', async () => {
+test('connections are collected only when learning ends, and new rules are prepared', async () => {
   const site = await enforcedSite();
   await site.protect('learn', { names: ['shop'], seconds: 60 });
   site.hosts.set('two', async () => NO_REPORT);
   const expire = () => callsOf(site, () => site.protector.expire());
-  assert.deepEqual(await expire(), []);
+  assert.deepEqual(await expire(), ['ask two briefly']);
   site.now += 60_000;
   assert.deepEqual(await callsOf(site, () => site.protector.withdrawal.withdraw(site.now)), [
     'collect',
     'prepare',
   ]);
-  assert.deepEqual(await expire(), ['collect', 'ask two with the full timeout', 'prepare']);
+  assert.deepEqual(await expire(), ['collect', 'ask two briefly', 'prepare']);
 });
 
 test('no change is made while another one waits for its confirmation', async (context) => {

@@ -93,16 +93,11 @@ test('learning suspends no rule, and copies no allow of an imported one', async 
   site.expect([], [DB_OUT]);
 });
 
-test('a new service of an enforced project is denied and reported, and a new project learns', async () => {
+test('a new project learns, and a container without a name stays open', async () => {
   const site = await enforcedSite();
-  for (const name of ['shop/worker', 'blog/web', 'eager_turing']) site.run(name);
-  assert.deepEqual(await site.open(), ['denied shop/worker (new service)']);
-  await site.decide('deny', 'denied shop/worker (new service)');
-  site.expect(['blog/web api.example 443', 'eager_turing api.example 443'], ['shop/worker api.example 443']);
-  assert.deepEqual(await site.open(), [
-    'denied shop/worker api.example 443/tcp',
-    'new blog/web api.example 443/tcp',
-  ]);
+  for (const name of ['blog/web', 'eager_turing']) site.run(name);
+  site.expect(['blog/web api.example 443', 'eager_turing api.example 443']);
+  assert.deepEqual(await site.open(), ['new blog/web api.example 443/tcp']);
   await site.protect('enforce');
   site.expect(['blog/web api.example 443'], ['blog/web ads.example 443']);
 });

@@ -3,34 +3,48 @@
  * writes that as one revision of the policy. The plan is computed again if another host has changed the policy meanwhile.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type api, describeError, HostError, inTurns, isSameJson, Listeners } from '../../base/core/index.ts';
-import type { Questions } from '../../cluster/index.ts';
+import { type api, describeError, inTurns, isSameJson, Listeners } from '../../base/core/index.ts';
 import type { PolicyRepository } from '../../network/index.ts';
 import { namedBy } from '../../observe/index.ts';
-import { isProtectRule, type Rule, withDeniedNames } from '../../policy/index.ts';
+import { isProtectRule, protectEntryText, type Rule, withDeniedNames } from '../../policy/index.ts';
 import type { Seen, Tolerance } from '../suggest/index.ts';
+import { Schedule } from './auto/schedule.ts';
+import { type DueWait, planSteps } from './auto/steps.ts';
+import type { Plan } from './enforce.ts';
 import { exportLabels } from './export.ts';
-import { type Facts, findSelectors, isDue, type Plan, planChange, planExpiry } from './plan.ts';
+import {
+  FORMAT,
+  type HostQuestions,
+  HostReports,
+  needsRelease,
+  type Report,
+  type Reports,
+  requireRelease,
+} from './host-reports.ts';
+import { type Facts, findSelectors, knownContainers, withSeries } from './known.ts';
+import { lacksServices, withServices } from './new-services.ts';
+import { isDue, planChange, planExpiry } from './plan.ts';
 import { PolicyView, type ViewSources } from './policy-view.ts';
 import {
+  distinct,
   findScope,
   includes,
   type Line,
   lineKey,
   lineView,
   listKey,
-  type Member,
   type Protection,
   scopeView,
+  selectorKey,
 } from './protection.ts';
+import { withNotes } from './ps-notes.ts';
 import { findChoices } from './review/choices.ts';
 import { entryViews, mergeEntries, planDecision, withOneForScanners } from './review/decisions.ts';
 import { type EntrySources, OpenEntries, type OpenEntry } from './review/open-entries.ts';
-import { lineText, type Surroundings, withProtection } from './stored-rules.ts';
+import { writeRulesFile } from './rules-file.ts';
+import { withProtection } from './stored-rules.ts';
 import { Withdrawal } from './withdrawal.ts';
 
-const QUESTION = 'review';
-const ANSWER_MS = 2_000;
 /** A stopping agent gives a subsystem four seconds. These are the parts for computing rules, and for other hosts' answers. */
 const WITHDRAWAL_MS = { all: 2_500, answer: 1_000 };
 const NOTHING_SEEN: Seen = {
@@ -41,12 +55,13 @@ const NOTHING_SEEN: Seen = {
   coveredSeconds: 0,
 };
 
-export interface ProtectorSources extends ViewSources, Pick<EntrySources, 'members' | 'withOwnNames'> {
+export interface ProtectorSources
+  extends ViewSources, Pick<EntrySources, 'members' | 'withOwnNames' | 'isOfContainer'> {
   policy: PolicyRepository;
-  questions: Pick<Questions, 'others' | 'handle' | 'askIfKnown'>;
+  nodeName: string;
+  questions: HostQuestions;
   listContainers(): Promise<api.ListedContainer[]>;
   collectSeen(seconds: number, tolerance?: Tolerance): Promise<Seen>;
-  surroundings(): Surroundings;
   /** Returns the name of this host's block list that has a domain, if one has. */
   blockListOf(name: string): string | undefined;
   /** Rejects if this host cannot enforce the rules. Otherwise it adds the container names that they use to identities. */
@@ -55,27 +70,16 @@ export interface ProtectorSources extends ViewSources, Pick<EntrySources, 'membe
   now(): number;
 }
 
-interface Report {
-  entries: OpenEntry[];
-  members: Member[];
-}
-
-interface Reports extends Report {
-  unavailable: api.UnavailableHost[];
-  /** The hosts whose release has no `weir protect`. */
-  earlier: string[];
-}
-
 export class Protector {
   readonly entries: OpenEntries;
   readonly withdrawal: Withdrawal;
-  /** Called when this host has ended a timed learning, with what that has changed. */
-  readonly onEnforced = new Listeners<[change: api.ProtectionChange]>();
+  readonly schedule: Schedule;
+  /** Called when this host has ended a timed learning, or has taken a step of `--auto`, with what that has changed. */
+  readonly onStep = new Listeners<[change: api.ProtectionChange]>();
   readonly #sources: ProtectorSources;
   readonly #views = new WeakMap<readonly Rule[], PolicyView>();
   readonly #planned = new WeakMap<Protection, { before: readonly Rule[]; after: Rule[] }>();
-  /** The hosts whose last answer has shown a release that can enforce these rules. */
-  readonly #upToDate = new Set<string>();
+  readonly #hosts: HostReports;
 
   constructor(sources: ProtectorSources) {
     this.#sources = sources;
@@ -84,6 +88,7 @@ export class Protector {
       revision: () => sources.policy.revision,
       members: () => sources.members(),
       withOwnNames: (flow) => sources.withOwnNames(flow),
+      isOfContainer: (address) => sources.isOfContainer(address),
       keepMs: sources.historySeconds * 1000,
     });
     this.withdrawal = new Withdrawal({
@@ -94,10 +99,23 @@ export class Protector {
     });
     sources.policy.onRequire.add(async (before, after) => {
       const present = new Set(before.filter(needsRelease).map((rule) => JSON.stringify(rule)));
-      if (after.some((rule) => needsRelease(rule) && !present.has(JSON.stringify(rule))))
-        requireRelease(await this.#reports());
+      const added = after.filter((rule) => needsRelease(rule) && !present.has(JSON.stringify(rule)));
+      if (added.length === 0) return;
+      const { earlier, unaware } = await this.#reports();
+      requireRelease({ earlier: added.some(({ protect }) => protect) ? earlier : unaware });
     });
-    sources.questions.handle(QUESTION, () => this.report());
+    this.#hosts = new HostReports(sources.questions, () => this.report());
+    this.schedule = new Schedule({
+      protection: () => this.view().protection,
+      collect: async () => {
+        const { facts, reports } = await this.#collect('read');
+        return {
+          facts,
+          missing: [...new Set([...reports.unavailable.map(({ node }) => node), ...reports.earlier])],
+        };
+      },
+      isFirstHost: () => sources.questions.others.every((node) => sources.nodeName < node),
+    });
   }
 
   view(rules = this.#sources.policy.rules): PolicyView {
@@ -108,7 +126,7 @@ export class Protector {
   /** Returns the open entries and the containers of this host. */
   async report(): Promise<Report> {
     await inTurns(this.entries.update(this.#sources.now()));
-    return { entries: this.entries.list(), members: this.#sources.members() };
+    return { entries: this.entries.list(), members: this.#sources.members(), format: FORMAT };
   }
 
   get(names?: readonly string[]): api.Protection {
@@ -116,21 +134,44 @@ export class Protector {
     return { scopes: scopes.map(scopeView), rules: lines.map(lineView) };
   }
 
+  /** Like `get`, but also lists each new service, and each one that waits for a step of `--auto`. */
+  async list(names: readonly string[] = []): Promise<api.Protection> {
+    const [{ scopes, lines }, { protection }] = [this.#select(names), this.view()];
+    if (protection.scopes.length === 0) return this.get(names);
+    const { members } = await this.#reports('read');
+    const waits = new Map((await this.schedule.describe()).map((wait) => [selectorKey(wait.selector), wait]));
+    const running = members.map(({ name, labels }) => namedBy(name, labels));
+    const inherited = [
+      ...running.filter(({ selector }) => findScope(scopes, selector)?.isNew),
+      ...waits.values(),
+    ].flatMap(({ selector }) => {
+      const scope = findScope(scopes, selector);
+      return scope === undefined ? [] : { ...scope, selector };
+    });
+    const views = distinct([...scopes, ...inherited]).map((scope) => {
+      const wait = waits.get(selectorKey(scope.selector));
+      return { ...scopeView(scope), ...(wait && { waitsFor: wait.waitsFor }) };
+    });
+    return { scopes: views, rules: lines.map(lineView) };
+  }
+
+  async annotate(containers: readonly api.ListedContainer[]): Promise<readonly api.ListedContainer[]> {
+    if (this.view().protection.scopes.length === 0) return containers;
+    const [{ members }, waits] = await Promise.all([this.#reports('read'), this.schedule.describe()]);
+    return withNotes(this.view(), containers, members, waits);
+  }
+
   export(names?: readonly string[]): api.ProtectionExport {
     const [protection, surroundings] = [this.#select(names), this.#sources.surroundings()];
     const rules = withProtection([], protection, surroundings).map((rule) => ({ ...rule }));
-    return { ...exportLabels(protection), rules };
+    return { ...exportLabels(protection), rules, file: writeRulesFile(protection) };
   }
 
   /** Rejects with UserError PROTECT_NOT_FOUND, or with HostError CLUSTER_UNREACHABLE. */
   async change(request: api.ProtectionRequest): Promise<api.ProtectionChange> {
-    const [reports, listed] = await Promise.all([this.#reports(), this.#sources.listContainers()]);
-    if (request.action !== 'off') requireRelease(reports);
-    const seen =
-      request.action === 'enforce'
-        ? await this.#sources.collectSeen(this.#sources.historySeconds)
-        : NOTHING_SEEN;
-    const facts = { ...this.#facts(reports, seen), listed };
+    const { facts, reports } = await this.#collect('change', ['enforce', 'trial'].includes(request.action));
+    // Ending all protection leaves no rule that an earlier release would refuse.
+    if (request.action !== 'off' || request.all !== true) requireRelease(reports);
     let late: OpenEntry[] = [];
     const result = await this.#apply(async (view) => {
       const plan = await inTurns(planChange(view, request, facts));
@@ -146,20 +187,21 @@ export class Protector {
 
   async review(listsOutside = false): Promise<api.Review> {
     const { entries, unavailable } = await this.#reports('read');
-    return {
-      entries: await inTurns(entryViews(this.view(), listsOutside ? entries : withOneForScanners(entries))),
-      unavailable,
-    };
+    const shown = listsOutside ? entries : withOneForScanners(entries);
+    const listed = await this.#listedFor(shown);
+    return { entries: await inTurns(entryViews(this.view(), shown, listed)), unavailable };
   }
 
   /** Rejects with UserError REVIEW_REFUSED, or with HostError CLUSTER_UNREACHABLE. */
   async decide(request: api.ReviewDecision): Promise<api.ProtectionChange> {
     const reports = await this.#reports();
     requireRelease(reports);
+    const listed = request.width === 'range' ? await this.#listedFor(reports.entries) : [];
     return this.#apply(async (view, rules) =>
       planDecision(view, request, {
         now: this.#sources.now(),
         entries: reports.entries,
+        listed,
         blockListOf: (name) => this.#sources.blockListOf(name),
         preview: (protection) => this.view(this.#rulesWith(rules, protection)),
       }),
@@ -186,18 +228,66 @@ export class Protector {
       const seen = await this.#seenIfDue(now, {
         onMissing: (error) => void notes.push(describeError(error)),
       });
+      const reports = await this.#reports('read');
+      // A host of an earlier release ends it in its own format.
+      requireRelease(reports);
       const facts = {
-        ...this.#facts(seen ? await this.#reports() : { entries: [], members: [] }, seen),
+        ...this.#facts(reports, seen),
         listed: seen ? await this.#sources.listContainers().catch(() => []) : [],
         now,
       };
       const change = await this.#apply((view) => inTurns(planExpiry(view, facts)));
-      if (change.scopes.length > 0) this.onEnforced.emit(change);
+      if (change.scopes.length > 0) this.onStep.emit(change);
       return { ...change, notes };
     } catch (error) {
       await this.withdrawal.withdraw(now);
       throw error;
     }
+  }
+
+  /** Takes steps of `--auto` that the schedule has found due. */
+  async takeStep(step: DueWait['step'], waits: readonly DueWait[]): Promise<api.ProtectionChange> {
+    const { facts, reports } = await this.#collect('change', step === 'trial');
+    requireRelease(reports);
+    const change = await this.#apply((view) => inTurns(planSteps(view, step, waits, facts)));
+    if (change.scopes.length > 0) this.onStep.emit(change);
+    return change;
+  }
+
+  /** Whether the policy has rules in the format of weir 0.5.0. */
+  get needsMigration(): boolean {
+    const { rules } = this.#sources.policy;
+    return (
+      rules.some((rule) => isProtectRule(rule) && rule.protect === undefined) ||
+      this.view().protection.scopes.some(lacksServices)
+    );
+  }
+
+  /** Returns the change that writes such rules again; undefined while a host could not read them, or does not answer. */
+  async prepareMigration(): Promise<(() => Promise<api.ProtectionChange>) | undefined> {
+    const reports = await this.#reports('read');
+    if (reports.earlier.length + reports.unavailable.length > 0) return undefined;
+    const facts = this.#facts(reports);
+    return () =>
+      this.#apply(async ({ protection }) => ({
+        protection: withServices(protection, knownContainers(protection, facts)),
+      }));
+  }
+
+  async #collect(
+    purpose: 'read' | 'change',
+    hasHistory = false,
+  ): Promise<{ facts: Facts; reports: Reports }> {
+    const [reports, listed] = await Promise.all([this.#reports(purpose), this.#sources.listContainers()]);
+    const isRead = hasHistory && reports.earlier.length === 0;
+    const seen = isRead ? await this.#sources.collectSeen(this.#sources.historySeconds) : NOTHING_SEEN;
+    return { reports, facts: { ...this.#facts(reports, seen), listed } };
+  }
+
+  /** Only an entry with a container as its server can be of a published range. The review also works without Docker. */
+  async #listedFor(entries: readonly OpenEntry[]): Promise<api.ListedContainer[]> {
+    const isNeeded = entries.some(({ flow }) => flow?.destination.containerName !== undefined);
+    return isNeeded ? this.#sources.listContainers().catch(() => []) : [];
   }
 
   async #seenIfDue(time: number, tolerance: Tolerance): Promise<Seen | undefined> {
@@ -237,40 +327,17 @@ export class Protector {
     return {
       now: this.#sources.now(),
       members,
-      seen,
+      seen: withSeries(seen, members),
       listed: [],
       entries,
       pings: pings.flatMap((each) => findChoices(this.view(), each).allow),
     };
   }
 
-  /**
-   * Collects the reports of all hosts. A host that does not answer passes `requireRelease`, so before a change, a host
-   * whose release is unknown gets the full timeout.
-   */
   async #reports(purpose: 'read' | 'change' = 'change'): Promise<Reports> {
-    const { questions } = this.#sources;
-    const [unavailable, earlier] = [[] as api.UnavailableHost[], [] as string[]];
-    const ask = async (node: string): Promise<Report[]> => {
-      try {
-        const timeout = purpose === 'read' || this.#upToDate.has(node) ? ANSWER_MS : { fullMs: ANSWER_MS };
-        const answer = await questions.askIfKnown(node, QUESTION, {}, timeout);
-        if (answer !== undefined) {
-          this.#upToDate.add(node);
-          return [answer as Report];
-        }
-        this.#upToDate.delete(node);
-        earlier.push(node);
-        unavailable.push({ node, reason: 'it has an older version of weir' });
-      } catch (error) {
-        unavailable.push({ node, reason: describeError(error) });
-      }
-      return [];
-    };
-    const all = (await Promise.all([this.report(), ...questions.others.map(ask)])).flat();
+    const reports = await this.#hosts.collect(purpose);
     const { dismissed } = this.view();
-    const entries = mergeEntries(all.flatMap((each) => each.entries)).filter(({ id }) => !dismissed.has(id));
-    return { entries, members: all.flatMap(({ members }) => members), unavailable, earlier };
+    return { ...reports, entries: mergeEntries(reports.entries.filter(({ id }) => !dismissed.has(id))) };
   }
 
   /** Returns the policy with a planned protection. A decision needs it twice: for its preview, and to store it. */
@@ -309,7 +376,7 @@ function describe(
   before: PolicyView,
   { protection, scopes = [], notes = [], closes = [] }: Plan,
 ): Omit<api.ProtectionChange, 'revision'> {
-  const text = (line: Line): string => `${listKey(line)} ${lineText(line)}`;
+  const text = (line: Line): string => `${listKey(line)} ${protectEntryText(line)}`;
   const lacking = ({ lines }: Protection, others: Protection): api.ProtectedRule[] => {
     const present = new Set(others.lines.map(text));
     return lines.filter((line) => !present.has(text(line))).map(lineView);
@@ -330,25 +397,4 @@ function entriesFor(view: PolicyView, lines: readonly Line[], entries: readonly 
 async function rejectAfter(ms: number): Promise<never> {
   await sleep(ms, undefined, { ref: false });
   throw new Error(`no result after ${ms} ms`);
-}
-
-/** Whether weir 0.4.0 would refuse a rule, or ignore its denied names and its ends. */
-function needsRelease(rule: Rule): boolean {
-  const items = [...(rule.ingress ?? []), ...(rule.egress ?? [])];
-  return (
-    isProtectRule(rule) ||
-    items.some(({ toPorts = [] }) => toPorts.some(({ otherProtocols }) => otherProtocols))
-  );
-}
-
-/** An earlier release would refuse these rules, and with them every later change of the policy. */
-function requireRelease({ earlier }: Reports): void {
-  if (earlier.length > 0)
-    throw new HostError(
-      'CLUSTER_UNREACHABLE',
-      `${earlier.join(', ')} cannot enforce rules of weir protect, or rules with otherProtocols`,
-      {
-        hint: 'upgrade weir on all hosts first',
-      },
-    );
 }

@@ -57,6 +57,8 @@ export class Site {
     const { hosts } = this;
     this.protector = new Protector({
       policy: this.policy,
+      nodeName: 'first',
+      isOfContainer: (address) => address.startsWith('10.210.'),
       questions: {
         get others() {
           return [...hosts.keys()];
@@ -106,6 +108,36 @@ export class Site {
       ...more,
     ];
     this.members.set(id, { name, labels });
+  }
+
+  /** Starts a service again, which `weir ps` then lists with this time. */
+  restart(id: string): void {
+    const [project = '', service = ''] = id.split('/');
+    const name = this.members.get(id)!.name;
+    if (!this.listed.some((each) => each.name === name)) publish(this, id);
+    Object.assign(
+      this.listed.find((each) => each.name === name)!,
+      { project, service, startedAt: new Date(this.now).toISOString() },
+    );
+  }
+
+  /** Records an answered query of a container. */
+  lookUp(from: string, query: string, addresses = ['198.51.100.1']): void {
+    const flow = {
+      ...{
+        source: this.#peer(from),
+        destination: { ...this.#peer('127.0.0.11'), port: 53 },
+        protocol: 'UDP',
+      },
+      ...{ type: 'l7', verdict: 'allowed', reasonCode: 0, direction: 'egress', ruleLabels: [] },
+      dns: { query, type: 'A', rcode: 0, addresses },
+    };
+    this.#add(flow as object as FlowKind);
+  }
+
+  #add(flow: FlowKind): void {
+    const time = BigInt(this.now) * 1_000_000n;
+    this.protector.entries.addFlow(flow, { time, sourcePort: 1, path: undefined, latencyMs: undefined });
   }
 
   /** Runs `weir protect` a second later, for all containers unless it has names. */
@@ -184,16 +216,10 @@ export class Site {
       ctState: 'new',
       ruleLabels: [],
       policyRevision: this.policy.revision,
-      ...(method && { request }),
+      ...(verb && { request }),
       ...verdictOf(result),
     };
-    const occurrence = {
-      time: BigInt(this.now) * 1_000_000n,
-      sourcePort: 1,
-      path: undefined,
-      latencyMs: undefined,
-    };
-    this.protector.entries.addFlow(flow as Partial<FlowKind> as FlowKind, occurrence);
+    this.#add(flow as Partial<FlowKind> as FlowKind);
     if (result.verdict === 'denied') return false;
     this.#record(source, destination, { direction: 'egress', port, peer: to.includes(':') ? `[${to}]` : to });
     this.#record(destination, source, { direction: 'ingress', port, peer: 'world', ...lanOf(source) });

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Line, Protection, Scope } from './protection.ts';
-import { activeEntries, readProtection, withProtection } from './stored-rules.ts';
+import { activeEntries } from './list-rule.ts';
+import { readProtection, withProtection } from './stored-rules.ts';
 
 const [PROJECT, SERVICE] = ['project', 'service'].map((key) => `container:com.docker.compose.${key}`) as [
   string,
@@ -56,10 +57,12 @@ test('an enforced project leaves out only its own services that have another sta
 test('names count only once a service is enforced, and denials only while something would allow them', () => {
   const list = linesOf('allow a.test:443/tcp', 'allow db@shop:5432/tcp', 'deny world:22/tcp');
   const [name, db] = ['a.test:443/tcp', 'db@shop:5432/tcp'];
-  assert.deepEqual(activeEntries(list, false), { allowed: [db], denied: ['world:22/tcp'] });
-  assert.deepEqual(activeEntries(list, true), { allowed: [name, db], denied: [] });
-  assert.deepEqual(activeEntries([...list, ...linesOf('allow internet')], true).denied, ['world:22/tcp']);
-  assert.deepEqual(activeEntries([...list, ...linesOf('allow 10.0.0.0/8:22/tcp')], false).denied, [
+  assert.deepEqual(activeEntries(list, 'learning'), { allowed: [db], denied: ['world:22/tcp'] });
+  assert.deepEqual(activeEntries(list, 'enforced'), { allowed: [name, db], denied: [] });
+  assert.deepEqual(activeEntries([...list, ...linesOf('allow internet')], 'enforced').denied, [
+    'world:22/tcp',
+  ]);
+  assert.deepEqual(activeEntries([...list, ...linesOf('allow 10.0.0.0/8:22/tcp')], 'learning').denied, [
     'internet:22/tcp',
   ]);
 });

@@ -9,7 +9,7 @@
 import type { PolicyRepository } from '../../network/index.ts';
 import type { Rule } from '../../policy/index.ts';
 import { isDue } from './plan.ts';
-import type { Protection } from './protection.ts';
+import type { Protection, Scope } from './protection.ts';
 import { readProtection } from './stored-rules.ts';
 
 interface Sources {
@@ -62,7 +62,7 @@ export class Withdrawal {
     if (countDue({ scopes, lines }, time) === 0) return rules;
     try {
       return this.#sources.rewrite(rules, {
-        scopes: scopes.map((scope) => (isDue(scope, time) ? { ...scope, state: 'enforced' } : scope)),
+        scopes: scopes.map((scope) => (isDue(scope, time) ? enforcedWhole(scope) : scope)),
         lines: lines.filter((line) => line.action === 'deny' || !isDue(line, time)),
       });
     } catch {
@@ -70,6 +70,11 @@ export class Withdrawal {
       return rules;
     }
   }
+}
+
+/** Without its list of services, a project is enforced with those that were new too. */
+function enforcedWhole({ services: _services, ...scope }: Scope): Scope {
+  return { ...scope, state: 'enforced' };
 }
 
 function countDue({ scopes, lines }: Protection, time: number): number {

@@ -6,13 +6,17 @@ import { findBypasses, type HostFacts } from './bypasses.ts';
 import { listPorts, type PortFacts } from './ports.ts';
 import type { Workload } from './workloads.ts';
 
-export type IsLearning = (containerName: string, identityLabels: readonly string[]) => boolean;
+/** What `weir protect` adds to the list. */
+export interface Protection {
+  stateOf(containerName: string, identityLabels: readonly string[]): api.ProtectedScope['state'];
+  annotate(containers: readonly api.ListedContainer[]): Promise<readonly api.ListedContainer[]>;
+}
 
 export interface Facts extends HostFacts, PortFacts {
   node: string;
   /** The names that `weir cut` has a rule for. */
   cuts: readonly string[];
-  isLearning: IsLearning;
+  stateOf: Protection['stateOf'];
   startTime: (containerId: string) => string | undefined;
 }
 
@@ -36,7 +40,7 @@ export function describeContainer(workload: Workload, facts: Facts): api.ListedC
     service: endpoints[0]?.service ?? labels['com.docker.compose.service'] ?? '',
     networks: networks.map((network) => network.name),
     isOnWeir: endpoints.length > 0,
-    ...bridgeFields(workload, facts),
+    ...endpointFields(workload, facts),
     ...(owner !== undefined && { networkOf: owner }),
     ...(cutOff !== undefined && { cutOff }),
     ...(advice.length > 0 && { advice }),
@@ -47,13 +51,17 @@ export function describeContainer(workload: Workload, facts: Facts): api.ListedC
   };
 }
 
-function bridgeFields(
+function endpointFields(
   { id, endpoints }: Workload,
   facts: Facts,
-): Pick<api.ListedContainer, 'isOnBridge' | 'startedAt'> {
-  if (!endpoints.some(({ port }) => port)) return {};
-  const startedAt = facts.startTime(id);
-  return { isOnBridge: true, ...(startedAt && { startedAt }) };
+): Pick<api.ListedContainer, 'series' | 'isOnBridge' | 'startedAt'> {
+  if (endpoints.length === 0) return {};
+  const [{ series }, startedAt] = [endpoints[0]!, facts.startTime(id)];
+  return {
+    ...(series && { series }),
+    ...(endpoints.some(({ port }) => port) && { isOnBridge: true }),
+    ...(startedAt && { startedAt }),
+  };
 }
 
 /** Returns the state that the rules give. Of several interfaces, the most open one counts. */
@@ -65,7 +73,10 @@ function stateByRules({ id, name, endpoints, owner }: Workload, direction: Direc
   if (subjects.every((each) => verdicts.deniesAll(each, direction)))
     return { state: facts.cuts.includes(name) ? 'cut' : 'restricted' };
   const open = subjects.find((each) => !verdicts.hasDefaultDeny(each, direction));
-  if (open !== undefined) return { state: facts.isLearning(name, open.labels) ? 'learning' : 'open' };
+  if (open !== undefined) {
+    const state = facts.stateOf(name, open.labels);
+    return { state: state === 'learning' || state === 'trial' ? state : 'open' };
+  }
   return subjects.some((each) => verdicts.allowsAll(each, direction))
     ? { state: 'open', allowsAll: true }
     : { state: 'restricted' };

@@ -1,5 +1,11 @@
 /** Connects `weir ps`, which shows how each running container is protected, to the agent. */
-import { ExtensionPoint, isSensitivePath, remembering, resolvePath } from '../../base/core/index.ts';
+import {
+  type api,
+  ExtensionPoint,
+  isSensitivePath,
+  remembering,
+  resolvePath,
+} from '../../base/core/index.ts';
 import { apiSocket, defineSubsystem, type Feature } from '../../base/feature/index.ts';
 import { questionsSubsystem } from '../../cluster/feature.ts';
 import { dockerSubsystem } from '../../driver/feature.ts';
@@ -17,17 +23,14 @@ import { bridgesSubsystem } from '../bridges/feature.ts';
 import { hostFirewallSubsystem } from '../firewall/feature.ts';
 import { describePort } from '../firewall/index.ts';
 import { cutNames } from './cut-names.ts';
-import type { Facts, IsLearning } from './describe.ts';
+import type { Facts, Protection } from './describe.ts';
 import { Ps } from './ps.ts';
 import { Verdicts } from './verdicts.ts';
 
 /** The mounts whose links are resolved. Any other may be on a file server that hangs, and would block the agent. */
 const RUNTIME_PATH = /^\/var\/run(\/|$)|\.sock$/;
 
-/**
- * Provides `ps`, and the extension point `isLearning`: where that is true, a direction without default deny is
- * "learning".
- */
+/** Provides `ps`, and the extension point `protection`, by which a direction without default deny is learning or in trial. */
 export const psSubsystem = defineSubsystem({
   name: 'list of containers',
   needs: [
@@ -45,7 +48,7 @@ export const psSubsystem = defineSubsystem({
   ],
   open: (inputs) => {
     const { config, datapath, networks, endpoints, services, policy, hostFirewall } = inputs;
-    const isLearning = new ExtensionPoint<IsLearning>('isLearning');
+    const protection = new ExtensionPoint<Protection>('protection');
     const ports = new BridgePorts(datapath);
     const readFacts = (): Facts => {
       const sockets = [config.dockerSocket, apiSocket(config)].map(resolvePath);
@@ -68,11 +71,18 @@ export const psSubsystem = defineSubsystem({
         firewall: describePort(hostFirewall),
         startTime: (id) => inputs.files.startTime(id),
         cuts: cutNames(policy.rules),
-        isLearning: isLearning.value ?? (() => false),
+        stateOf: (name, labels) => protection.value?.stateOf(name, labels) ?? 'off',
       };
     };
     const ps = new Ps({ ...inputs, readFacts });
-    return { ps, isLearning, routes: { listContainers: () => ps.list() } };
+    const listContainers = async (): Promise<api.ContainerList> => {
+      const list = await ps.list();
+      return {
+        ...list,
+        containers: [...((await protection.value?.annotate(list.containers)) ?? list.containers)],
+      };
+    };
+    return { ps, protection, routes: { listContainers } };
   },
 });
 

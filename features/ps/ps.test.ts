@@ -88,7 +88,7 @@ function list({
       firewall: () => ({ openTo: ['all'], except: [] }),
       startTime: () => '2026-03-01T00:00:00Z',
       cuts: [],
-      isLearning: () => false,
+      stateOf: () => 'off',
       ...given.facts,
     }),
     ...given.sources,
@@ -120,12 +120,12 @@ test('a public port on a bridge names the remedy for the clients that Docker hid
   );
 });
 
-test('only a container on a bridge has its start, and advice after drops at a router', async () => {
+test('a container has its start, and on a bridge advice after drops at a router', async () => {
   const dropped = { labels: [], reasonCode: DROP_NOT_ROUTABLE };
   const [bridged] = (await list({ ...ON_BRIDGE, ...dropped })).containers;
   assert.match(`${bridged?.startedAt} ${bridged?.advice?.join()}`, /^2026.* router container.*weir adopt/);
   const [native] = (await list(dropped)).containers;
-  assert.deepEqual([native?.startedAt, native?.advice], [undefined, undefined]);
+  assert.deepEqual([native?.startedAt, native?.advice], [bridged?.startedAt, undefined]);
 });
 
 const STATES: [condition: string, given: Case, expected: string][] = [
@@ -133,7 +133,7 @@ const STATES: [condition: string, given: Case, expected: string][] = [
   ['without rules', { labels: [] }, 'open open'],
   [
     'that learns beside a label',
-    { labels: ['egress=host'], facts: { isLearning: () => true } },
+    { labels: ['egress=host'], facts: { stateOf: () => 'learning' } },
     'learning restricted',
   ],
   ['also on a bridge', { container: { networks: [SHOP, BRIDGE] } }, 'open open other-network'],

@@ -12,6 +12,7 @@ import {
   CLUSTER_LABEL,
   NETWORK_LABEL,
   POD_NAMESPACE_LABEL,
+  SERIES_LABEL,
   WORKLOAD_LABEL,
 } from '../../base/identity/index.ts';
 import { isPod, type Named } from '../../observe/index.ts';
@@ -45,7 +46,9 @@ export function shortPeer(peer: Named, own: Named): string {
   if (peer.cluster !== undefined)
     return isPod(peer) || isElsewhere(peer, own) ? exactPeer(peer, own) : `${peer.subject}@${peer.cluster}`;
   if (isElsewhere(peer, own)) return `${NETWORK_LABEL}=${peer.networks[0]}`;
-  return isPod(peer) || !isBareName(peer.subject) ? asLabel(peer) : peer.subject;
+  return isPod(peer) || SERIES_LABEL in peer.selector || !isBareName(peer.subject)
+    ? asLabel(peer)
+    : peer.subject;
 }
 
 /** Returns a text that selects only this container or service. */

@@ -111,6 +111,8 @@ export interface Container {
   imageRules?: PolicyTexts;
   /** Set for a hook of Compose: the name of its service's container. Rules for that name apply to the hook. */
   hookOf?: string;
+  /** Set for a container without a service whose name differs in each run (base/identity/series.ts). */
+  series?: string;
   /** Set for a container of `docker compose run` that lacks the alias of its service. */
   isOneOff?: true;
   /** Set for a pod of Kubernetes. Its labels get the source `k8s`. */

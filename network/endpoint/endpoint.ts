@@ -7,7 +7,13 @@
  * it names the container runtime.
  */
 import { UserError } from '../../base/core/index.ts';
-import { POD_NAMESPACE_KEY, POD_SOURCE, RESERVED, WORKLOAD_KEY } from '../../base/identity/index.ts';
+import {
+  POD_NAMESPACE_KEY,
+  POD_SOURCE,
+  RESERVED,
+  WORKLOAD_KEY,
+  SERIES_LABEL,
+} from '../../base/identity/index.ts';
 import type { Attachment, EndpointSpec, Owner, PublishedPort } from '../datapath/index.ts';
 import type { Container } from './contract.ts';
 import type { EndpointRequest, Owned } from './requests.ts';
@@ -89,6 +95,7 @@ export interface EndpointView extends Owned, Pick<EndpointSpec, 'port'> {
   /** Labels set by Docker Compose, or the namespace and workload of a pod; empty for other containers. */
   project: string;
   service: string;
+  series?: string;
   /** The addresses. Each is empty if the endpoint does not have that family. */
   ipv4: string;
   ipv6: string;
@@ -154,6 +161,7 @@ export function endpointView(endpoint: Endpoint, networkName: string): EndpointV
 
 function withOptionalFields(view: EndpointView, endpoint: Endpoint): EndpointView {
   const { runtime, attachment, state, routeProblem, problem = routeProblem } = endpoint;
+  if (endpoint.container?.series !== undefined) view.series = endpoint.container.series;
   if (runtime !== undefined) view.runtime = runtime;
   if (endpoint.port !== undefined) view.port = endpoint.port;
   if (attachment !== undefined) {
@@ -198,8 +206,12 @@ export function sameEndpoint(known: Endpoint, { networkId, addresses }: Endpoint
  * Returns the names that become part of a container's identity only if a rule uses them: the container's own name, and
  * the keys of a pod's labels. They are left out otherwise, so that replicas share one identity.
  */
-export function onDemandIdentityNames({ name, hookOf = name, pod }: Container = UNKNOWN): string[] {
-  return [hookOf, ...Object.keys(pod?.labels ?? {}).map((key) => `${POD_SOURCE}:${key}`)];
+export function onDemandIdentityNames({ name, hookOf = name, series, pod }: Container = UNKNOWN): string[] {
+  return [
+    hookOf,
+    ...(series === undefined ? [] : [SERIES_LABEL]),
+    ...Object.keys(pod?.labels ?? {}).map((key) => `${POD_SOURCE}:${key}`),
+  ];
 }
 
 /** Records that a container has joined (`isOn`) or left a network of another driver. */

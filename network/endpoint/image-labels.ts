@@ -14,7 +14,7 @@ export type Labels = Record<string, string>;
 /** The labels of a container, as they take effect. */
 export type CountedLabels = Pick<
   Container,
-  'labels' | 'ignoredLabels' | 'imageRules' | 'hookOf' | 'isOneOff'
+  'labels' | 'ignoredLabels' | 'imageRules' | 'hookOf' | 'isOneOff' | 'series'
 >;
 
 /** Whether image labels count as labels of the container (`--image-labels`). */

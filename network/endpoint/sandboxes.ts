@@ -7,7 +7,13 @@
  * gets for an endpoint: its container, identity and flags.
  */
 import { UserError } from '../../base/core/index.ts';
-import { NAME_LABEL, networkLabel, podIdentityLabels, RESERVED } from '../../base/identity/index.ts';
+import {
+  NAME_LABEL,
+  networkLabel,
+  podIdentityLabels,
+  RESERVED,
+  SERIES_LABEL,
+} from '../../base/identity/index.ts';
 import {
   denyLabels,
   imageRuleLabels,
@@ -120,6 +126,9 @@ export class Sandboxes {
       ...inspectLabels(container.labels),
       ...onlyLabels(container.labels),
       ...denyLabels(container.labels),
+      ...(container.series !== undefined && hasName(SERIES_LABEL)
+        ? [`${SERIES_LABEL}=${container.series}`]
+        : []),
       ...(hasName(name) ? [`${NAME_LABEL}=${name}`] : []),
     ];
   }

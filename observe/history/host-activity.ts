@@ -7,7 +7,7 @@
  * count too have a series for each peer.
  */
 import { type api, eachInSteps, inTurns, remembering } from '../../base/core/index.ts';
-import { isGeneratedName } from '../generated-names.ts';
+import { isGeneratedName } from '../../base/identity/index.ts';
 import { inCluster } from '../peer-names.ts';
 import { type EdgeKey, OTHER, parseEnd, parseKey, TAB } from './edge-key.ts';
 import { Column, EdgeTable, type Row } from './edge-table.ts';

@@ -11,7 +11,7 @@
  * reports an allowed edge with 10 unanswered connections, and the second a denied edge. Only the denied edge remains.
  */
 import { type api, eachInSteps, remembering, type Steps } from '../../base/core/index.ts';
-import { isGeneratedName } from '../generated-names.ts';
+import { isGeneratedName } from '../../base/identity/index.ts';
 import { inCluster } from '../peer-names.ts';
 import { clientInKey, type EdgeKey, endIn, endText, parseEnd, parseKey, TAB } from './edge-key.ts';
 import { addTotals, Column, noTotals, type Row } from './edge-table.ts';

@@ -15,6 +15,7 @@ import { portRequestKind } from '../requests/kinds.ts';
 import type { IngressItem, LabelSelector, PortRule, Rule } from '../rule.ts';
 import { type Field, quote } from './field.ts';
 import { type ItemDialect, parseEgress, parseIngress, type SelectorParser } from './item.ts';
+import { parseProtect } from './protect.ts';
 import { readSelector } from './selector.ts';
 import { members } from './shape.ts';
 
@@ -34,6 +35,7 @@ const RULE = {
     'egressDeny',
     'enableDefaultDeny',
     'log',
+    'protect',
   ],
 } as const;
 const MAX_LOG_VALUE = 32;
@@ -73,6 +75,7 @@ export function parseRule(field: Field, dialect: Dialect): Rule {
     ...sections,
     ...(parts.enableDefaultDeny && { enableDefaultDeny: parseDefaultDeny(parts.enableDefaultDeny) }),
     ...(parts.log && { log: parseLog(parts.log) }),
+    ...(parts.protect && { protect: parseProtect(parts.protect) }),
   };
 }
 

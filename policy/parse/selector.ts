@@ -7,6 +7,7 @@ import {
   CLUSTER_LABEL,
   type Label,
   NAME_LABEL,
+  SERIES_LABEL,
   NETWORK_LABEL,
   parseLabel,
 } from '../../base/identity/index.ts';
@@ -23,7 +24,7 @@ const POD_NAME = /^[-a-z0-9]{1,63}\/[-a-z0-9.]{1,253}$/;
 const NETWORK_NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,254}$/;
 /** The labels with the name of a container, service or project. Docker allows these more than Kubernetes does. */
 const OF_NAME =
-  /^(weir:name|container:com\.docker\.(compose\.(project|service)|swarm\.service\.name|stack\.namespace))$/;
+  /^(weir:(name|series)|container:com\.docker\.(compose\.(project|service)|swarm\.service\.name|stack\.namespace))$/;
 /** The labels whose values are lists of peers. */
 const OF_RULES = /^container:weir\.(ingress|egress)$/;
 
@@ -97,7 +98,7 @@ function parseKey(field: Field, text: string): Label {
       `use an entity, such as fromEntities: [world]`,
     );
   }
-  if (label.source === 'weir' && ![NETWORK_LABEL, NAME_LABEL, CLUSTER_LABEL].includes(name)) {
+  if (label.source === 'weir' && ![NETWORK_LABEL, NAME_LABEL, SERIES_LABEL, CLUSTER_LABEL].includes(name)) {
     const meant = nearestName(name, [CLUSTER_LABEL]) ?? NETWORK_LABEL;
     return field.fail(
       `${quote(text)} is not a label of weir that rules can select`,

@@ -7,6 +7,7 @@ import {
   isChangingPodKey,
   isMeshIdentity,
   NAME_LABEL,
+  SERIES_LABEL,
   POD_SOURCE,
   RESERVED,
 } from '../../base/identity/index.ts';
@@ -171,11 +172,14 @@ function readContainerNames(rule: Rule): readonly string[] {
     .flatMap(ruleSelectors)
     .flatMap(selectorRequirements)
     .flatMap(({ name, values }) => (name === NAME_LABEL ? [...values] : changingKey(name)));
+  // Learning has to see the series of all containers.
+  if (rule.protect?.scope !== undefined) names.push(SERIES_LABEL);
   namesOfRules.set(rule, names.length > 0 ? names : NO_NAMES);
   return names;
 }
 
 function changingKey(name: string): string[] {
+  if (name === SERIES_LABEL) return [name];
   const key = /^(?:any|k8s):(.*)$/.exec(name)?.[1];
   return key !== undefined && isChangingPodKey(key) ? [`${POD_SOURCE}:${key}`] : [];
 }

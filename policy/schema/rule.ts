@@ -186,6 +186,7 @@ const withoutSubject = {
     object({ ingress: BOOLEAN, egress: BOOLEAN }),
   ),
   log: object({ value: { type: 'string', maxLength: 32 } }, 'value'),
+  protect: described('Written by `weir protect`. Do not edit it.', { type: 'object' }),
 };
 
 const subjects = {

@@ -88,7 +88,11 @@ const fileOfPage: Form['follow'] = (flow, before) => {
 };
 
 const ofReview: Form['follow'] = (flow, before) => {
-  const view = new PolicyView(before.rules, { context, rulesOf: (labels) => declared.of(labels) });
+  const view = new PolicyView(before.rules, {
+    context,
+    rulesOf: (labels) => declared.of(labels),
+    surroundings: () => ({ hasLabels: true, checksServerNames: true }),
+  });
   const { allow, note = '' } = findChoices(view, toSighting(flow, 'denied')!);
   if (allow.length === 0) return undefined;
   const { scopes, lines } = view.protection;

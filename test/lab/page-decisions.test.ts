@@ -11,7 +11,7 @@ import { assertAccessible, PHONE, visitPermanent } from './browser.ts';
 import { importLabImage } from './containers.ts';
 import { isDropped, isNameRefused } from './denials.ts';
 import { LabHost, WEIR } from './host.ts';
-import { isLong, lab } from './lab-test.ts';
+import { eventually, isLong, lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
 import { decide, entryId, fetches, PUBLIC, ROUTER, startService, startSites } from './protect-lab.ts';
 import { until } from './run.ts';
@@ -195,7 +195,7 @@ test('a connection is one row with its lookup, and a denial says when it is allo
   await open('view=flows&from=web&verdict=allowed');
   await rowWithLookup('api.example').waitFor();
   assert.ok(await isNameRefused(host, WEB, 'backup.example'));
-  await decide(host, 'allow', 'denied shop/web backup.example 443/tcp');
+  await decide(host, 'allow', 'denied shop/web backup.example lookup');
   await open('view=flows&search=backup.example');
   await shows('now allowed');
   await browser.page.getByText('backup.example').first().tap();
@@ -207,6 +207,25 @@ test('leaving the live views ends the stream, which would hold one of the six co
   const ended = browser.page.waitForEvent('requestfailed', (request) => request.url().endsWith('/v1/flows'));
   await browser.page.getByRole('link', { name: 'Server', exact: true }).tap();
   assert.match((await ended).failure()!.errorText, /ABORTED/);
+});
+
+test('an entry is added on the page of its container, allowed as a pattern, and edited in the file', async (host) => {
+  await open('view=container&name=shop/web');
+  await browser.page.getByLabel('New entry').fill('files.example:8000');
+  await button('Add outgoing').tap();
+  await agree(/files\.example:8000/, 'Add', 'Added: shop/web');
+  assert.ok(await isNameRefused(host, WEB, 'a1.cdn.example'));
+  await open(`view=review&entry=${await entryId(host, 'denied shop/web a1.cdn.example lookup')}`);
+  await button('Allow the pattern').tap();
+  await message().getByText('*.cdn.example').waitFor();
+  await open('view=rules&tab=file');
+  const file = browser.page.getByLabel('File of rules');
+  await eventually(async () => assert.match(await file.inputValue(), /\*\.cdn\.example/));
+  await assertAccessible(browser.page);
+  await file.fill((await file.inputValue()).replace('files.example', 'pay.example'));
+  await button('Show the difference').tap();
+  await agree(/files\.example:8000/, 'Apply', 'The file is applied.');
+  assert.match(await host.weir('protect'), /pay\.example:8000/);
 });
 
 test('a container shows its contacts and its rules, and can be cut off', async (host) => {

@@ -111,21 +111,22 @@ test('the rules hold from the first packet after down, a new clone and another i
   await check(host);
 });
 
-test('an added service takes one decision', async (host) => {
+test('an added service takes no decision', async (host) => {
   services['cache'] = {};
   await deploy(host, 'second');
-  assert.ok(await isDropped(host, 'web', await addressOf(host, 'cache', 'shop_default')));
-  await decide(host, 'allow', 'denied shop/web shop/cache 80/tcp');
   await fetches(host, 'web', 'cache');
+  await entryId(host, 'new shop/web shop/cache 80/tcp');
+  await host.weir('protect', 'shop', '--enforce', '--yes');
+  await fetches(host, 'web', 'cache');
+  assert.ok(await isDropped(host, 'db', await addressOf(host, 'cache', 'shop_default')));
   assert.doesNotMatch([...(await openEntries(host)).keys()].join(), /cache/);
 });
 
-test('a renamed service is denied and reported, until the project has learned again', async (host) => {
+test('a renamed service is reported, and enforced when the project has learned again', async (host) => {
   delete services['cache'];
   services['valkey'] = {};
   await deploy(host, 'second');
-  assert.ok(await isDropped(host, 'valkey', PUBLIC, 8000));
-  await entryId(host, 'denied shop/valkey (new service)');
+  await entryId(host, 'new shop/valkey (new service)');
   await host.weir('protect', 'shop', '--for', '1h', '--yes');
   await fetches(host, 'web', 'valkey', 'new.example');
   await host.weir('protect', 'shop', '--for', '1s', '--yes');
@@ -175,12 +176,12 @@ test('timed permissions are suspended while the agent is stopped', async (host) 
 
 test('rules, decisions and open entries outlast a power cut', async (host) => {
   await decide(host, 'deny', `denied shop/db ${PUBLIC} 8000/tcp`);
-  const id = await entryId(host, 'denied shop/web ads.example 443/tcp');
+  const id = await entryId(host, 'denied shop/web ads.example lookup');
   await eventually(() => host.run(['grep', '-q', id, '/var/lib/weir/review.json']));
   await host.reboot();
   await host.agent();
   await host.startDockerd();
-  await entryId(host, 'denied shop/web ads.example 443/tcp');
+  await entryId(host, 'denied shop/web ads.example lookup');
   await check(host);
   assert.equal((await openEntries(host)).has(`denied shop/db ${PUBLIC} 8000/tcp`), false);
 });

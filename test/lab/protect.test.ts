@@ -64,7 +64,7 @@ test('--enforce allows only what was seen', async (host) => {
   assert.ok(await isDenied(host, WEB, PUBLIC), 'another host at the address of an allowed name');
   assert.ok(await isNameRefused(host, WEB, 'ads.example'));
   assert.ok(await isNameRefused(host, DB, 'new.example'));
-  await entryId(host, 'denied shop/db new.example 443/tcp');
+  await entryId(host, 'denied shop/db new.example lookup');
 });
 
 test('a new replica resolves and reaches its names while the agent is frozen, and the resolver is replaced', async (host) => {
@@ -83,7 +83,7 @@ test('a new replica resolves and reaches its names while the agent is frozen, an
   } finally {
     process.kill(host.agentPid, 'SIGCONT');
   }
-  await entryId(host, 'denied shop/web late.example 443/tcp');
+  await entryId(host, 'denied shop/web late.example lookup');
   await remove(host, 'shop-web-2');
 });
 
@@ -117,7 +117,7 @@ test('the review can allow a client that sends another Host, or no server name',
   await eventually(() => host.runIn(WEB, ...curl));
 
   const [text, hello] = ['denied shop/db new.example 443/tcp', ['curl', '-skSm', '3', `https://${PUBLIC}`]];
-  await decide(host, 'allow', text);
+  await decide(host, 'allow', 'denied shop/db new.example lookup');
   await fetches(host, DB, 'new.example:443');
   await host.attemptIn(DB, ...hello);
   await decide(host, 'allow', text);
@@ -129,7 +129,7 @@ test('the agent ends a decision whose time is over', async (host) => {
   await eventually(async () => assert.ok(await isDropped(host, WEB, db, 81)));
 });
 
-test('a redeployed service keeps its rules, and a new one is denied and reported', async (host) => {
+test('a redeployed service keeps its rules, and a new one learns and is reported', async (host) => {
   await remove(host, DB);
   [db] = await Promise.all([
     startService(host, 'db', { network, labels: ['version=2'] }),
@@ -137,10 +137,10 @@ test('a redeployed service keeps its rules, and a new one is denied and reported
   ]);
   await fetches(host, WEB, 'db');
   assert.ok(await isDropped(host, DB, PUBLIC, 8000));
-  assert.ok(await isDropped(host, 'shop-worker-1', PUBLIC, 8000));
-  await entryId(host, 'denied shop/worker (new service)');
+  await fetches(host, 'shop-worker-1', 'db', `${PUBLIC}:8000`);
+  await entryId(host, 'new shop/worker (new service)');
   // Only web has resolved a name to this address.
-  await entryId(host, `denied shop/worker ${PUBLIC} 8000/tcp`);
+  await entryId(host, `new shop/worker ${PUBLIC} 8000/tcp`);
 });
 
 test('status warns when a service of an enforced project is on a bridge, and --off opens the project', async (host) => {
@@ -175,7 +175,7 @@ test('names keep resolving through the published port of a DNS container, and at
   );
   for (const client of clients) await fetches(host, client, 'api.example');
 
-  for (const text of ['denied shop/late new.example 443/tcp', 'denied shop/late shop/dns 53/udp'])
+  for (const text of ['denied shop/late new.example lookup', 'denied shop/late shop/dns 53/udp'])
     await eventually(async () => {
       assert.ok(await isNameRefused(host, 'shop-late-1', 'new.example'));
       assert.ok((await openEntries(host)).has(text));

@@ -207,7 +207,7 @@ test('while the agent is killed', async (host, context) => {
     await sleep(OUTAGE_MS);
     await startAgent(host);
   });
-  await entryId(host, 'denied shop/own meanwhile.example 443/tcp');
+  await entryId(host, 'denied shop/own meanwhile.example lookup');
   assert.deepEqual(pidsOfResolver(host), resolvers);
 });
 

@@ -13,6 +13,16 @@ export interface Done {
   undo?: () => Promise<Done>;
 }
 
+const RESULTS = {
+  learn: 'Learning',
+  auto: 'Protecting automatically',
+  trial: 'In trial',
+  enforce: 'Enforced',
+  add: 'Added',
+  remove: 'Removed',
+  off: 'No longer protected',
+};
+
 type Post = <T>(path: string, body: object) => Promise<T>;
 
 const behindText = ({ behind }: { behind?: api.HostsBehind }): string[] =>
@@ -41,6 +51,17 @@ export class Actions {
       warnings: behindText(change),
       undo: () => this.undoDecision(entry.id),
     };
+  }
+
+  /** Works like `weir review --allow` with `--width`, or with the ID of a group. */
+  async decideWidely(
+    decision: Pick<api.ReviewDecision, 'action' | 'width'>,
+    id: string,
+    what: string,
+  ): Promise<Done> {
+    const change = await this.#post<api.ProtectionChange>('v1/review', { ...decision, ids: [id] });
+    const text = `${decision.action === 'allow' ? 'Allowed' : 'Denied'}: ${what}`;
+    return { text, warnings: behindText(change), undo: () => this.undoDecision(id) };
   }
 
   async undoDecision(id: string, unblocked: string[] = []): Promise<Done> {
@@ -112,7 +133,7 @@ export class Actions {
     const warnings = [...cutOff, ...(request.only ? [] : change.notes), ...behindText(change)];
     if (isEmptyChange(change)) return { text: 'Nothing has changed.', warnings };
     const names = request.names?.join(', ') ?? 'all containers';
-    const text = request.action === 'enforce' ? `Enforced: ${names}` : `Learning: ${names}`;
+    const text = request.action === 'apply' ? 'The file is applied.' : `${RESULTS[request.action]}: ${names}`;
     return { text, warnings, undo: () => this.undoRevision(change.revision) };
   }
 

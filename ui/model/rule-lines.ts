@@ -45,11 +45,12 @@ export function protectedLines(rules: readonly api.ProtectedRule[]): RuleLine[] 
     rules.some((rule) => rule.direction === direction && rule.action === 'allow' && rule.entry !== 'none');
   return rules
     .filter(({ entry, direction }) => entry !== 'none' || !allows(direction))
-    .map(({ direction, action, entry, decision, until }) => ({
+    .map(({ direction, action, entry, decision, until, reason }) => ({
       direction,
       effect: ({ allow: 'allow', extend: 'allow', deny: 'deny', ignore: 'hide' } as const)[action],
       text: entry,
-      origin: decision === undefined ? 'learned' : 'decided in the review',
+      origin:
+        decision === undefined ? `learned${reason ? `, wider: ${reason}` : ''}` : 'decided in the review',
       ...(decision && { decision }),
       ...(until && { until }),
     }));

@@ -26,8 +26,8 @@ function privateAddress(addresses: readonly string[] = []): Pick<OpenPort, 'addr
 }
 
 /** Returns the name under which rules, review and history know a container: PROJECT/SERVICE, or its own. */
-export function subjectName({ name, project, service }: api.ListedContainer): string {
-  return service === '' ? name : [project, service].filter(Boolean).join('/');
+export function subjectName({ name, project, service, series = name }: api.ListedContainer): string {
+  return service === '' ? series : [project, service].filter(Boolean).join('/');
 }
 
 /** Returns the running containers of a subject. The review marks a name that looks like a domain with a slash. */
@@ -35,7 +35,9 @@ export function membersOf(
   subject: string,
   containers: readonly api.ListedContainer[],
 ): api.ListedContainer[] {
-  return containers.filter((each) => [subjectName(each), each.name, `/${each.name}`].includes(subject));
+  return containers.filter((each) =>
+    [subjectName(each), each.name].flatMap((name) => [name, `/${name}`]).includes(subject),
+  );
 }
 
 /** Whether the page may need an entry's connections: those that reach its proxy, and those from there to the host. */
@@ -159,7 +161,8 @@ export function stillLearning(
   const learning = containers.flatMap((each) => {
     const scope = scopeOf(subjectName(each), scopes);
     const isWaiting =
-      [each.ingress.state, each.egress.state].includes('learning') && scope?.until === undefined;
+      [each.ingress.state, each.egress.state].includes('learning') &&
+      (scope?.until ?? scope?.autoSeconds) === undefined;
     return isWaiting && scope ? { name: each.project || each.name, scope } : [];
   });
   return {

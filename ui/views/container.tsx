@@ -24,6 +24,7 @@ import {
   type ViewProps,
 } from '../parts.tsx';
 import { useRead } from '../reads.ts';
+import { AddEntry } from './own-rules.tsx';
 import { BlockButton, CutButton, ProtectButton } from './proposals.tsx';
 import { EntryLink, byUrgency } from './review.tsx';
 import { Chart } from './chart.tsx';
@@ -101,6 +102,7 @@ function Rules({ name, endpoints }: { name: string; endpoints: api.Endpoint[] })
       {lines === undefined && <Loading read={policy.value ? protection : policy} />}
       {lines?.length === 0 && <p class="muted">No rule names this container.</p>}
       <RuleLines lines={lines ?? []} hasOrigin />
+      {endpoints.length > 0 && <AddEntry name={name} />}
     </section>
   );
 }

@@ -12,6 +12,8 @@ import { ProtectedRules } from './rule-list.tsx';
 /** A project, a subject, or undefined for all containers. */
 type Target = string | undefined;
 
+const AUTO = 'Protect automatically';
+
 const targetsOf = (name: Target): Pick<api.ProtectionRequest, 'all' | 'names'> =>
   name === undefined ? { all: true } : { names: [name] };
 
@@ -37,47 +39,57 @@ function BridgesPlan({ host }: { host: api.BridgesPreview }): JSX.Element {
   );
 }
 
-async function proposeLearning(name: Target): Promise<Proposal> {
-  const request = { action: 'learn', ...targetsOf(name) } as const;
+async function proposeLearning(name: Target, action: 'learn' | 'auto'): Promise<Proposal> {
+  const verb = action === 'auto' ? AUTO : 'Start learning';
+  const request = { action, ...targetsOf(name) } as const;
   const hosts = hostsWithoutRules(await get<api.BridgesPreview[]>('v1/bridges/preview'), request.names);
   const possible = hosts.filter(({ obstacle }) => obstacle === undefined).map(({ node }) => node);
   return {
-    title: `Start learning: ${name ?? 'all containers'}`,
+    title: `${verb}: ${name ?? 'all containers'}`,
     body: (
       <>
         <p>
           weir records which connections the containers use. Learning denies nothing, no file changes, and
           nothing restarts.
         </p>
+        {action === 'auto' && (
+          <p>
+            After four days without anything new, a service goes into trial, and after four more it is
+            enforced. weir announces each step a day ahead.
+          </p>
+        )}
         {hosts.map((host) => (
           <BridgesPlan host={host} />
         ))}
       </>
     ),
-    verb: 'Start learning',
+    verb,
     run: () => actions.protect(request, possible),
   };
 }
 
-function scopeText({ name, state, watchedSeconds = 0 }: api.ProtectedScope): string {
-  if (state === 'learning')
+function scopeText({ name, state, until, watchedSeconds }: api.ProtectedScope): string {
+  const subject = name === '*' ? 'New projects' : name;
+  if (state === 'learning' && until !== undefined)
     return `${name} is open for an hour, except for what you have denied. Then it is enforced again, with what it has used.`;
-  return `${name === '*' ? 'New projects' : name}: watched for ${durationText(watchedSeconds)}.`;
+  return `${subject}: ${watchedSeconds === undefined ? state : `watched for ${durationText(watchedSeconds)}`}.`;
 }
 
 const widerNote = ({ subject, entry, reason }: api.ProtectedRule): string[] =>
   reason === undefined ? [] : [`${subject}: ${entry} is wider than what was seen: ${reason}`];
 
-async function proposePlan(request: api.ProtectionRequest, verb: string): Promise<Proposal> {
+export async function proposePlan(request: api.ProtectionRequest, verb: string): Promise<Proposal> {
   const plan = await actions.plan(request);
   return {
-    title: `${verb}: ${request.names?.join() ?? 'all containers'}`,
+    title:
+      request.action === 'apply' ? 'Apply the file' : `${verb}: ${request.names?.join() ?? 'all containers'}`,
     body: (
       <>
         {isEmptyChange(plan) && <p>Nothing would change.</p>}
         {request.action === 'enforce' && (
           <p>What was seen stays allowed. Everything else is denied, and appears in the review.</p>
         )}
+        {request.action === 'trial' && <p>Nothing is denied. The review lists what enforcing would deny.</p>}
         <p class="muted">{plan.scopes.map(scopeText).join(' ')}</p>
         {plan.closes && <h3>Published ports that will stop working for other clients</h3>}
         {plan.closes && <Notes texts={plan.closes} />}
@@ -93,32 +105,41 @@ async function proposePlan(request: api.ProtectionRequest, verb: string): Promis
   };
 }
 
-/** The next step for a project or subject in this state: learn, enforce, or learn again for a while. */
+/** The next steps for a project or subject in this state. The first one has the given look. */
 export function ProtectButton(props: {
   name: Target;
   state: api.ProtectedScope['state'] | undefined;
   look?: string;
 }): JSX.Element {
   const { name, state = 'off', look = 'small' } = props;
-  const [verb, prepare] = (
-    {
-      off: ['Start learning', () => proposeLearning(name)],
-      learning: ['Enforce', () => proposePlan({ action: 'enforce', ...targetsOf(name) }, 'Enforce')],
-      enforced: [
-        'Learn for an hour',
-        () =>
-          proposePlan({ action: 'learn', seconds: HOUR_SECONDS, ...targetsOf(name) }, 'Learn for an hour'),
-      ],
-    } as const
-  )[state];
+  type Step = [verb: string, prepare: () => Promise<Proposal>];
+  const planned = (verb: string, request: api.ProtectionRequest): Step => [
+    verb,
+    () => proposePlan({ ...request, ...targetsOf(name) }, verb),
+  ];
+  const [enforce, auto] = [
+    planned('Enforce', { action: 'enforce' }),
+    [AUTO, () => proposeLearning(name, 'auto')] as Step,
+  ];
+  const steps: Record<typeof state, Step[]> = {
+    off: [['Start learning', () => proposeLearning(name, 'learn')], auto],
+    learning: [enforce, planned('Start the trial', { action: 'trial' })],
+    trial: [enforce],
+    enforced: [planned('Learn for an hour', { action: 'learn', seconds: HOUR_SECONDS })],
+  };
   return (
-    <ChangeButton
-      look={look}
-      label={`${verb}: ${name ?? 'all containers'}`}
-      onClick={(changes) => changes.propose(prepare)}
-    >
-      {verb}
-    </ChangeButton>
+    <div class="buttons">
+      {steps[state].map(([verb, prepare], at) => (
+        <ChangeButton
+          key={verb}
+          look={at === 0 || look === 'small' ? look : ''}
+          label={`${verb}: ${name ?? 'all containers'}`}
+          onClick={(changes) => changes.propose(prepare)}
+        >
+          {verb}
+        </ChangeButton>
+      ))}
+    </div>
   );
 }
 

@@ -31,12 +31,27 @@ import { ProtectedRules, UndoDecision } from './rule-list.tsx';
 
 type Entry = api.ReviewEntry;
 
+const KINDS: Entry['kind'][] = ['denied', 'trial', 'new'];
+const CAUSES = {
+  denied: 'No rule allows it.',
+  trial: 'It has passed in a trial, but enforcing would deny it.',
+  new: 'It has passed, because one end is learning.',
+};
+const WIDTHS = {
+  https: 'Allow only HTTPS',
+  pattern: 'Allow the pattern',
+  range: 'Allow the range',
+  internet: 'Allow the internet',
+};
+
 /** Sorts denials first, because something may be broken, and then the newest first. */
 export const byUrgency = (entries: readonly Entry[]): Entry[] =>
-  entries.toSorted((a, b) => a.kind.localeCompare(b.kind) || b.firstSeen.localeCompare(a.firstSeen));
+  entries.toSorted(
+    (a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind) || b.firstSeen.localeCompare(a.firstSeen),
+  );
 
 function Kind({ kind }: Pick<Entry, 'kind'>): JSX.Element {
-  return kind === 'denied' ? <Badge outcome="denied" /> : <span class="badge learning">new</span>;
+  return kind === 'denied' ? <Badge outcome="denied" /> : <span class="badge learning">{kind}</span>;
 }
 
 export function EntryLink({
@@ -86,6 +101,43 @@ function DenyEffect({ entry: { denies = [], kind } }: { entry: Entry }): JSX.Ele
   );
 }
 
+function WiderChoices({
+  entry,
+  button,
+}: {
+  entry: Entry;
+  button(text: string, look: string, change: () => Promise<Done>): JSX.Element;
+}): JSX.Element {
+  const { id, client, widths = [], group } = entry;
+  const all =
+    useRead<api.Review>('v1/review').value?.entries.filter((each) => group && each.group?.id === group.id) ??
+    [];
+  return (
+    <>
+      {widths.map(({ name, allows, note }) => (
+        <Choice
+          key={name}
+          button={button(WIDTHS[name], '', () =>
+            actions.decideWidely({ action: 'allow', width: name }, id, `${client} → ${allows[0]!.entry}`),
+          )}
+        >
+          <ProtectedRules rules={allows} />
+          <Notes texts={note === undefined ? [] : [note]} />
+        </Choice>
+      ))}
+      {group && all.length > 1 && (
+        <Choice
+          button={button(`Allow all ${all.length} for ${group.name}`, '', () =>
+            actions.decideWidely({ action: 'allow' }, group.id, `${client} → ${group.name}`),
+          )}
+        >
+          <ProtectedRules rules={all.flatMap(({ allows }) => allows)} />
+        </Choice>
+      )}
+    </>
+  );
+}
+
 function Choices({ entry, close }: { entry: Entry; close(): void }): JSX.Element {
   const { containers = [], cuts = [] } = useRead<api.ContainerList>('v1/containers').value ?? {};
   const names = membersOf(entry.client, containers).map(({ name }) => name);
@@ -107,7 +159,12 @@ function Choices({ entry, close }: { entry: Entry; close(): void }): JSX.Element
           <ProtectedRules rules={entry.allows} />
         </Choice>
       )}
-      {carriesPage(entry, proxy, containers) ? (
+      <WiderChoices entry={entry} button={button} />
+      {entry.denies?.length === 0 && entry.allows.length > 0 ? null : carriesPage(
+          entry,
+          proxy,
+          containers,
+        ) ? (
         <>
           <p class="note">You reach this page through {proxy}, so denying this could lock you out.</p>
           <Snippet title="To deny it, on the host" text={`sudo weir review --deny ${entry.id}`} />
@@ -156,8 +213,8 @@ function EntryDetails({ entry, close }: { entry: Entry; close(): void }): JSX.El
         <End name={client} /> → <End name={server} /> {port}
       </p>
       <p class="muted">
-        {kind === 'denied' ? 'No rule allows it.' : 'It has passed, because one end is learning.'} Seen{' '}
-        {counted(count, 'time')}: first <Time value={firstSeen} />, last <Time value={lastSeen} />.
+        {CAUSES[kind]} Seen {counted(count, 'time')}: first <Time value={firstSeen} />, last{' '}
+        <Time value={lastSeen} />.
       </p>
       <Notes texts={note === undefined ? [] : [note]} />
       {useChanges().canChange ? <Choices entry={entry} close={close} /> : <Commands entry={entry} />}
@@ -232,7 +289,9 @@ function Nothing({ isProtected }: { isProtected: boolean }): JSX.Element {
 }
 
 function panelTitle(entry: Entry | undefined): string {
-  return entry === undefined ? 'Entry' : { denied: 'Denied connection', new: 'New connection' }[entry.kind];
+  return entry === undefined
+    ? 'Entry'
+    : { denied: 'Denied connection', trial: 'Would be denied', new: 'New connection' }[entry.kind];
 }
 
 export function ReviewView({ address }: ViewProps): JSX.Element {

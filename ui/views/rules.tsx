@@ -15,6 +15,7 @@ import { scopeOf } from '../model/server.ts';
 import { Empty, Loading, More, Snippet, TextField, type ViewProps } from '../parts.tsx';
 import { useRead } from '../reads.ts';
 import { BlockLists, Firewall } from './host-rules.tsx';
+import { RulesFile } from './own-rules.tsx';
 import { Revisions } from './revisions.tsx';
 import { RuleLines } from './rule-list.tsx';
 import { SuggestionsView } from './suggestions.tsx';
@@ -110,6 +111,7 @@ function InForce({ address }: ViewProps): JSX.Element {
 
 const TABS = [
   { name: '', title: 'In force', Tab: InForce },
+  { name: 'file', title: 'File', Tab: RulesFile },
   { name: 'history', title: 'History', Tab: Revisions },
   { name: 'firewall', title: 'Firewall', Tab: Firewall },
   { name: 'blocks', title: 'Block lists', Tab: BlockLists },

@@ -20,8 +20,8 @@ import { LoginCookie } from './login-cookie.ts';
 import { CLIENT_HEADER, type ServerSettings, TOKEN_HEADER } from './protocol.ts';
 import { requireOwnHost, requireOwnOrigin } from './same-site.ts';
 
-/** The agent accepts no larger body. */
-const BODY_BYTES = 64 * 1024;
+/** Enough for a plan or a file of 5,000 entries. The agent has a limit for each route. */
+const BODY_BYTES = 1024 * 1024;
 /** The agent limits wrong passwords itself (../attempts.ts). This limit keeps a flood of attempts away from it. */
 const LOGIN_REQUESTS = { limit: 30, windowMs: 60_000 };
 

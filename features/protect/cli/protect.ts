@@ -16,12 +16,18 @@ import {
   withOutput,
 } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
+import { readPolicyFiles } from '../../../network/cli.ts';
 import { includeBridges } from '../../bridges/cli.ts';
 import { behindText, changeText, isEmptyChange, labelsText, protectionText } from './text.ts';
 
 interface Options extends OutputOptions {
   all?: true;
+  auto?: true;
+  after?: number;
+  trial?: true;
   enforce?: true;
+  apply?: string;
+  check?: string;
   off?: true;
   add?: string[];
   ingress?: true;
@@ -30,30 +36,31 @@ interface Options extends OutputOptions {
   for?: number;
   since?: number;
   list?: true;
-  export?: 'labels' | 'policy';
+  export?: 'rules' | 'labels' | 'policy';
   dryRun?: true;
   yes?: true;
 }
 
 const MAX_DAYS = 30;
-const MODES = ['enforce', 'off', 'add', 'remove', 'for', 'list', 'export'];
+const MODES = ['auto', 'trial', 'enforce', 'off', 'add', 'remove', 'for', 'list', 'export', 'apply', 'check'];
 
-const NEEDS = Object.entries({ since: 'enforce', exact: 'enforce', ingress: 'add' });
+const NEEDS = Object.entries({
+  since: ['enforce', 'trial'],
+  exact: ['enforce', 'trial'],
+  ingress: ['add'],
+  after: ['auto'],
+});
 
-function toAction({
-  add,
-  enforce,
-  exact,
-  ingress,
-  off,
-  remove,
-  for: seconds,
-  since,
-}: Options): api.ProtectionRequest {
-  if (enforce) return { action: 'enforce', ...(since && { sinceSeconds: since }), ...(exact && { exact }) };
+function toAction(options: Options): api.ProtectionRequest {
+  const { add, after, exact, ingress, off, remove, for: seconds, since } = options;
+  const ending = (['enforce', 'trial'] as const).find((action) => options[action]);
+  if (ending) return { action: ending, ...(since && { sinceSeconds: since }), ...(exact && { exact }) };
   if (add !== undefined) return { action: 'add', entries: add, direction: ingress ? 'ingress' : 'egress' };
   if (remove !== undefined) return { action: 'remove', entries: remove };
-  return { action: off ? 'off' : 'learn', ...(seconds && { seconds }) };
+  const [action, time] = options.auto
+    ? (['auto', after] as const)
+    : ([off ? 'off' : 'learn', seconds] as const);
+  return { action, ...(time && { seconds: time }) };
 }
 
 function toRequest(names: string[], options: Options): api.ProtectionRequest {
@@ -64,12 +71,16 @@ function toRequest(names: string[], options: Options): api.ProtectionRequest {
       'write one of the two, as in weir protect shop',
     );
   for (const [flag, needed] of NEEDS)
-    if (flag in options && !(needed in options)) throw usage(`--${flag} needs --${needed}`);
+    if (flag in options && !needed.some((each) => each in options))
+      throw usage(`--${flag} needs --${needed.join(' or --')}`);
   return { ...toAction(options), ...(all ? { all } : { names }) };
 }
 
 function nextStep({ action, names = ['--all'], seconds }: api.ProtectionRequest): string {
   if (action === 'enforce') return 'Enforced. `weir review` lists what is denied from now on.\n';
+  if (action === 'trial') return 'In trial. `weir review` lists what enforcing would deny.\n';
+  if (action === 'auto')
+    return 'weir takes the next steps by itself. `weir ps` says what each service waits for.\n';
   if (action !== 'learn' || seconds !== undefined) return 'Done.\n';
   return `Use the containers for a while, also their rare jobs. Then run: weir protect ${names.join(' ')} --enforce\n`;
 }
@@ -111,27 +122,54 @@ async function change(
 
 async function exportRules(io: Io, client: Client, name: string[], options: Options): Promise<void> {
   const found = await client.call('exportProtection', { query: { name } });
-  const isPolicy = options.export === 'policy';
-  if ((isPolicy ? found.rules : found.containers).length === 0)
+  const isLabels = options.export === 'labels';
+  if ((isLabels ? found.containers : found.rules).length === 0)
     throw new CommandError('there are no rules to export; `weir protect --enforce` writes them');
-  if (!isPolicy) for (const note of found.notes) io.err(`weir: ${printable(note)}\n`);
-  await show(
-    io,
-    options,
-    found,
-    isPolicy ? ({ rules }) => `${JSON.stringify(rules, null, 2)}\n` : labelsText,
-  );
+  if (isLabels) for (const note of found.notes) io.err(`weir: ${printable(note)}\n`);
+  const texts = {
+    rules: () => found.file,
+    labels: () => labelsText(found),
+    policy: () => `${JSON.stringify(found.rules, null, 2)}\n`,
+  };
+  await show(io, options, found, texts[options.export!]);
+}
+
+/** Returns the text of a file of rules. It is checked here, so that a mistake is reported with the file's name. */
+async function checkedFile(io: Io, path: string): Promise<{ text: string; entries: number }> {
+  const [{ readRulesFile }, sources] = await Promise.all([
+    import('../rules-file.ts'),
+    readPolicyFiles([path], io),
+  ]);
+  const [{ name = path, text = '' } = {}] = sources;
+  if (sources.length > 1) throw usage(`${path} has several files`, 'name one of them');
+  try {
+    return { text, entries: readRulesFile(text, name).lines.length };
+  } catch (error) {
+    throw new CommandError((error as Error).message);
+  }
+}
+
+async function useFile(io: Io, connect: () => Client, names: string[], options: Options): Promise<void> {
+  const other = ['all', ...NEEDS.map(([flag]) => flag)].find((flag) => flag in options);
+  if (names.length > 0 || other !== undefined)
+    throw usage(`a file names its containers itself, so it takes no ${other ? `--${other}` : 'names'}`);
+  const { text, entries } = await checkedFile(io, options.apply ?? options.check!);
+  if (options.check !== undefined)
+    return show(io, options, { entries }, () => `Valid, with ${entries} entries.\n`);
+  await includeBridges(io, connect(), [], options);
+  await change(io, connect(), { action: 'apply', file: text }, options);
 }
 
 async function protect(io: Io, client: Client, names: string[], options: Options): Promise<void> {
   if (options.export !== undefined) return exportRules(io, client, names, options);
-  const isBare = names.length === 0 && !['all', ...NEEDS.flat(), ...MODES].some((key) => key in options);
+  const isBare =
+    names.length === 0 && !['all', ...NEEDS.map(([flag]) => flag), ...MODES].some((key) => key in options);
   if (options.list || isBare)
     return show(io, options, await client.call('getProtection', { query: { name: names } }), protectionText);
   const request = toRequest(names, options);
   // --enforce does not turn the rules on: nothing has been seen on the bridges before, so it would deny everything.
   const onBridges =
-    request.action === 'learn' || (request.action === 'add' && names.length > 0)
+    ['learn', 'trial', 'auto'].includes(request.action) || (request.action === 'add' && names.length > 0)
       ? await includeBridges(io, client, names, options)
       : [];
   if (!options.dryRun || onBridges.length === 0) return change(io, client, request, options);
@@ -156,15 +194,22 @@ export function addProtect(program: Command, context: Context): void {
     .description('learn which connections containers need, and then allow only these')
     .argument('[names...]', 'Compose projects, PROJECT/SERVICE, or containers')
     .option('--all', 'all projects and containers; later ones start learning by themselves')
+    .addOption(mode('--auto', 'take each service from learning to trial to enforced, when it is quiet'))
+    .option(
+      '--after <time>',
+      'with --auto: the time without anything new before each step; default: 4d',
+      forSeconds(MAX_DAYS, '--after'),
+    )
+    .addOption(mode('--trial', 'enforce on paper: deny nothing, and list in the review what would be denied'))
     .addOption(mode('--enforce', 'allow only what was seen'))
     .option(
       '--since <time>',
-      'with --enforce: add what was seen in this time, such as 7d; default: since learning began',
+      'with --enforce or --trial: add what was seen in this time, such as 7d; default: since learning began',
       sinceSeconds,
     )
     .option(
       '--exact',
-      'with --enforce: learn no patterns of names, no ranges of ports, and no mail to any server',
+      'with --enforce or --trial: learn no patterns of names, no ranges of ports, and no mail to any server',
     )
     .addOption(
       mode(
@@ -183,11 +228,17 @@ export function addProtect(program: Command, context: Context): void {
     .addOption(mode('--remove <entry>', 'remove an entry from the rules; can be repeated').argParser(collect))
     .addOption(mode('--list', 'show the states and rules; the default without names'))
     .addOption(
-      mode('--export <form>', 'print the rules as labels or as a policy file').choices(['labels', 'policy']),
+      mode('--export <form>', 'print the rules as a short YAML file, as labels, or as a policy file').choices(
+        ['rules', 'labels', 'policy'],
+      ),
     )
+    .addOption(mode('--apply <file>', 'set the states and rules of a file of --export rules'))
+    .addOption(mode('--check <file>', 'only check such a file; needs no agent'))
     .option('--dry-run', 'only show what would change')
     .option('-y, --yes', 'do not ask')
     .action((names: string[], options: Options, command: Command) =>
-      protect(context.io, context.client(command), names, options),
+      (options.apply ?? options.check) === undefined
+        ? protect(context.io, context.client(command), names, options)
+        : useFile(context.io, () => context.client(command), names, options),
     );
 }

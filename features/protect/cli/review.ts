@@ -18,14 +18,18 @@ import type { api } from '../../../base/core/index.ts';
 import { behindText, changeText, distanceText, rulesText } from './text.ts';
 
 type Action = api.ReviewDecision['action'];
+type Width = api.ReviewWidth['name'];
 
 interface Options extends OutputOptions, Partial<Record<Action, string[]>> {
   for?: number;
+  width?: Width;
   list?: true;
   outside?: true;
 }
 
 const ACTIONS: readonly Action[] = ['allow', 'deny', 'undo'];
+/** The answer that chooses each width. */
+const WIDTHS: Record<Width, string> = { https: 't', pattern: 'p', range: 'r', internet: 'i' };
 const MAX_DAYS = 365;
 const HOUR_SECONDS = 3_600;
 
@@ -46,18 +50,61 @@ function listText({ entries }: api.Review): string {
     const ids = entries.filter((each) => noteOf(each) === note).map(({ id }) => id);
     return `${ids.length > 3 ? `${ids[0]} and ${ids.length - 1} similar` : ids.join(', ')}: ${printable(note)}\n`;
   });
-  return table(['ID', 'KIND', 'CLIENT', 'SERVER', 'PORT', 'FIRST', 'LAST'], rows) + notes.join('');
+  return (
+    table(['ID', 'KIND', 'CLIENT', 'SERVER', 'PORT', 'FIRST', 'LAST'], rows) +
+    notes.join('') +
+    groupsText(entries)
+  );
 }
 
-function question({ kind, client, server, port, allows, note }: api.ReviewEntry): string {
+function groupsText(entries: readonly api.ReviewEntry[]): string {
+  const groups = Map.groupBy(
+    entries.filter(({ group }) => group),
+    ({ group }) => group!.id,
+  );
+  const lines = Array.from(
+    groups,
+    ([id, all]) =>
+      `${id}: stands for all ${all.length} entries of ${printable(`${all[0]!.client} -> ${all[0]!.group!.name}`)}\n`,
+  );
+  const widths = Object.keys(WIDTHS).filter((name) =>
+    entries.some((entry) => entry.widths?.some((each) => each.name === name)),
+  );
+  return (
+    lines.join('') +
+    (widths.length === 0 ? '' : `With --allow ID, some of these also take --width ${widths.join(', ')}.\n`)
+  );
+}
+
+function question({
+  kind,
+  client,
+  server,
+  port,
+  allows,
+  denies = allows,
+  note,
+  widths = [],
+  group,
+}: api.ReviewEntry): string {
   const head = `\n${printable(`${kind}: ${client} -> ${server} ${port}`)}\n${note ? `${printable(note)}\n` : ''}`;
   if (allows.length === 0) return `${head}[d]eny, [s]kip or [q]uit? `;
-  return `${head}Allowing adds:\n${rulesText(allows)}[a]llow, allow for an [h]our, [d]eny, [s]kip or [q]uit? `;
+  if (denies.length === 0) return `${head}[a]llow, [s]kip or [q]uit? `;
+  const others = widths.map((width) => {
+    const entries = new Set(width.allows.map(({ entry }) => entry));
+    return `  [${WIDTHS[width.name]}] ${printable([...entries].join(', '))}${width.note ? ` (${width.note})` : ''}\n`;
+  });
+  const all = group
+    ? `A g after the answer, as in ag, decides on all its entries for ${printable(group.name)}.\n`
+    : '';
+  return `${head}Allowing adds:\n${rulesText(allows)}${others.length > 0 ? `Or, in its place:\n${others.join('')}` : ''}${all}[a]llow, allow for an [h]our, [d]eny, [s]kip or [q]uit? `;
 }
 
 /** Returns the decision for an answer; undefined skips the entry. */
 function readAnswer(answer: string, seconds?: number): Omit<api.ReviewDecision, 'ids'> | undefined {
   if (/^h(our)?$/.test(answer)) return { action: 'allow', seconds: HOUR_SECONDS };
+  const width = (Object.keys(WIDTHS) as Width[]).find((name) => [name, WIDTHS[name]].includes(answer));
+  if (width !== undefined) return { action: 'allow', width, ...(seconds && { seconds }) };
   const action = (['allow', 'deny'] as const).find((each) => [each, each[0]].includes(answer));
   return action && { action, ...(seconds && { seconds }) };
 }
@@ -71,14 +118,12 @@ async function askForEach(io: Io, client: Client, dialog: Dialog, options: Optio
     const answer = entry && (await dialog.ask(question(entry)));
     if (entry === undefined || answer === undefined || /^q(uit)?$/.test(answer)) return;
     asked.add(entry.id);
-    const decision = readAnswer(answer, options.for);
+    const group = /^.g$/.test(answer) ? entry.group : undefined;
+    const [decision, { id }] = [readAnswer(group ? answer[0]! : answer, options.for), group ?? entry];
     try {
-      const result =
-        decision && (await client.call('decideReview', { body: { ...decision, ids: [entry.id] } }));
+      const result = decision && (await client.call('decideReview', { body: { ...decision, ids: [id] } }));
       io.err(
-        result
-          ? `Done. To take it back: weir review --undo ${entry.id}\n${behindText(result)}`
-          : 'Skipped.\n',
+        result ? `Done. To take it back: weir review --undo ${id}\n${behindText(result)}` : 'Skipped.\n',
       );
     } catch (error) {
       if (!(error instanceof CommandError) || error.code !== 'REVIEW_REFUSED') throw error;
@@ -99,11 +144,17 @@ async function list(io: Io, client: Client, options: Options): Promise<void> {
 
 async function review(io: Io, client: Client, options: Options): Promise<void> {
   const action = ACTIONS.find((each) => options[each] !== undefined);
+  if (options.width !== undefined && action !== 'allow') throw usage('--width needs --allow');
   if (action === undefined) return list(io, client, options);
   const ids = options[action]!.flatMap((text) => text.toLowerCase().split(/[,\s]+/)).filter(Boolean);
   if (ids.length === 0) throw usage(`--${action} needs an ID`, '`weir review --list` shows them');
   const result = await client.call('decideReview', {
-    body: { action, ids, ...(options.for && { seconds: options.for }) },
+    body: {
+      action,
+      ids,
+      ...(options.for && { seconds: options.for }),
+      ...(options.width && { width: options.width }),
+    },
   });
   await show(io, options, result, changeText);
   io.err(behindText(result));
@@ -112,9 +163,20 @@ async function review(io: Io, client: Client, options: Options): Promise<void> {
 export function addReview(program: Command, context: Context): void {
   withOutput(program.command('review'))
     .description('list the connections that are new or denied, and allow or deny them')
-    .addOption(new Option('--allow <ids...>', 'allow these entries at both ends').conflicts(['deny', 'undo']))
+    .addOption(
+      new Option('--allow <ids...>', 'allow these entries or groups at both ends').conflicts([
+        'deny',
+        'undo',
+      ]),
+    )
     .addOption(new Option('--deny <ids...>', 'deny these entries, and list them no more').conflicts('undo'))
     .addOption(new Option('--undo <ids...>', 'take these decisions back').conflicts('for'))
+    .addOption(
+      new Option(
+        '--width <kind>',
+        'with --allow: only HTTPS, the pattern of the name, the range of the port, or the internet',
+      ).choices(Object.keys(WIDTHS)),
+    )
     .option('--for <time>', 'let the decisions end after this time, such as 1h', forSeconds(MAX_DAYS))
     .addOption(new Option('--list', 'only list the entries, also in a terminal').conflicts([...ACTIONS]))
     .option('--outside', 'list the denied clients of the internet by port')

@@ -44,26 +44,43 @@ export function rulesText(rules: readonly api.ProtectedRule[]): string {
 export function protectionText({ scopes, rules }: api.Protection): string {
   if (scopes.length + rules.length === 0)
     return 'Nothing is protected. `weir protect --all` starts learning.\n';
-  const rows = scopes.map((scope) => [
-    scopeName(scope),
-    scope.until === undefined ? scope.state : `${scope.state}, ends in ${distanceText(scope.until)}`,
-    `${distanceText(scope.since)} ago`,
-  ]);
-  return (rows.length > 0 ? table(['NAME', 'STATE', 'SINCE'], rows) : '') + section('Rules', rules);
+  const headers = [
+    'NAME',
+    'STATE',
+    'SINCE',
+    ...(scopes.some(({ waitsFor }) => waitsFor) ? ['WAITS FOR'] : []),
+  ];
+  const rows = scopes
+    .toSorted((a, b) => scopeName(a).localeCompare(scopeName(b)))
+    .map((scope) =>
+      [
+        scopeName(scope),
+        [
+          scope.state,
+          ...(scope.autoSeconds ? ['auto'] : []),
+          ...(scope.until ? [`ends in ${distanceText(scope.until)}`] : []),
+        ].join(', '),
+        `${distanceText(scope.since)} ago`,
+        scope.waitsFor ?? '',
+      ].slice(0, headers.length),
+    );
+  return (rows.length > 0 ? table(headers, rows) : '') + section('Rules', rules);
 }
 
 const section = (title: string, rules: readonly api.ProtectedRule[]): string =>
   rules.length === 0 ? '' : `${title}:\n${rulesText(rules)}`;
 
 function stepText(scope: api.ProtectedScope): string {
-  const { state, until, watchedSeconds } = scope;
-  const learn = until === undefined ? 'learn' : `allow and learn for ${distanceText(until)}, then enforce`;
+  const { state, until, watchedSeconds, autoSeconds } = scope;
+  const watched = watchedSeconds === undefined ? '' : `, after watching for ${durationText(watchedSeconds)}`;
+  const quiet = `after ${durationText(autoSeconds ?? 0)} without anything new`;
+  const [learn, tried] = autoSeconds
+    ? [`learn; trial ${quiet}, and enforce after as long again`, `; enforce ${quiet}`]
+    : ['learn', ''];
   const steps = {
-    learning: learn,
-    enforced:
-      watchedSeconds === undefined
-        ? 'enforce'
-        : `enforce, after watching for ${durationText(watchedSeconds) || '0s'}`,
+    learning: until === undefined ? learn : `allow and learn for ${distanceText(until)}, then enforce`,
+    trial: `trial, which denies nothing${watched}${tried}`,
+    enforced: `enforce${watched}${autoSeconds ? '; new services take their steps by themselves' : ''}`,
     off: 'end the protection',
   };
   return `${printable(scopeName(scope))}: ${steps[state]}\n`;

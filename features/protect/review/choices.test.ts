@@ -85,14 +85,6 @@ test('a refused lookup stays open until its name is allowed', async () => {
   assert.deepEqual([isOpen('mq.test'), isOpen('api.example')], [true, false]);
 });
 
-test('a refused lookup is allowed on the port 443, and the note says that this is a guess', async () => {
-  const { sightingOf, choicesOf } = await denied('shop/web mq.test 443');
-  const { lines, note } = choicesOf(sightingOf({ dnsName: 'mq.test' }));
-  assert.equal(lines[0], 'allow egress mq.test:443/tcp');
-  assert.match(note, /^a refused lookup shows no port/);
-  assert.doesNotMatch(choicesOf(sightingOf()).note, /guess/);
-});
-
 test('a ping to a container is denied by that container', async () => {
   const { sightingOf, choicesOf } = await denied(DB_WEB);
   const ping = sightingOf(PING);
@@ -123,7 +115,7 @@ test('a client with the internet gets a private server by its address, and a ref
     toSighting(each, 'denied')!,
   );
   assert.equal(findChoices(view, connection!).allow[0]?.entry, '192.168.1.9:445/tcp');
-  assert.equal(findChoices(view, lookup!).allow[0]?.entry, 'nas.lan:443/tcp');
+  assert.equal(findChoices(view, lookup!).allow[0]?.entry, 'nas.lan');
   assert.deepEqual([isUndecided(view, connection!), isUndecided(view, lookup!)], [true, false]);
 });
 
@@ -141,17 +133,6 @@ test("the client's rules do not count as denying a query that a DNS server has r
   const { view, sightingOf } = await denied('shop/db shop/web 5353');
   assert.notEqual(denialBy(view, sightingOf(), 'egress'), undefined);
   assert.equal(denialBy(view, sightingOf({ dnsName: 'a.test', direction: 'ingress' }), 'egress'), undefined);
-});
-
-test('a new service gets no line for a direction that its label decides, and its entry can be allowed', async () => {
-  const site = await enforcedSite();
-  site.run('shop/cache', 'container:weir.egress=world');
-  const { added } = await site.decide('allow', 'denied shop/cache (new service)');
-  assert.deepEqual(
-    added.map(({ direction, entry }) => `${direction} ${entry}`),
-    ['ingress none'],
-  );
-  assert.deepEqual(await site.open(), []);
 });
 
 test('allowing a new connection leaves the label of its server alone', async () => {
@@ -212,7 +193,7 @@ test('a ping that has passed while learning is allowed afterwards, and a denied 
     ...{ firstSeen: site.now, lastSeen: site.now, count: 1 },
   });
   const entries = [entryOf('20.0.0.1', 'new'), entryOf('20.0.0.2', 'denied')];
-  site.hosts.set('two', async () => ({ entries, members: [] }));
+  site.hosts.set('two', async () => ({ entries, members: [], format: 2 }));
   const { added } = await site.protect('enforce');
   assert.deepEqual(
     added.map(({ entry }) => entry).filter((entry) => entry.endsWith('icmp')),
@@ -247,11 +228,11 @@ test('a connection that both ends list already can only be hidden', async () => 
   assert.match(note, /^no further rule would help/);
 });
 
-test('a refused lookup gets no line at the DNS server, and is open until the name is allowed on the port 443', async () => {
+test('a refused lookup gets no line at the DNS server, and is open until the name is allowed', async () => {
   const { view, sightingOf, choicesOf } = await denied(DB_WEB);
   assert.deepEqual(choicesOf(sightingOf({ dnsName: 'mq.test' })).lines, [
-    'allow egress mq.test:443/tcp',
-    'deny egress mq.test:443/tcp',
+    'allow egress mq.test',
+    'deny egress mq.test',
   ]);
   const { flow } = sightingOf();
   assert.equal(isUndecided(view, sightingOf({ source: flow!.destination, dnsName: 'api.example' })), false);

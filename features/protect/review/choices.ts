@@ -18,7 +18,7 @@ import {
   type ListAdvice,
   type ListTarget,
 } from '../../../policy/advice/list-entry.ts';
-import { hostEntity, isContainer } from '../../../policy/advice/peers.ts';
+import { hostEntity, isContainer, refusedName } from '../../../policy/advice/peers.ts';
 import {
   type Direction,
   labelValues,
@@ -27,31 +27,24 @@ import {
   type TraceQuery,
 } from '../../../policy/index.ts';
 import { exactPeer } from '../../suggest/index.ts';
-import {
-  ALL_LOOKUPS,
-  ANY_NAME,
-  covers,
-  INTERNET,
-  isDnsEntry,
-  isUnchecked,
-  isWide,
-  NOTHING,
-} from '../entries.ts';
+import { ALL_LOOKUPS, ANY_NAME, covers, INTERNET, isDnsEntry, isUnchecked, isWide } from '../entries.ts';
 import { labelsWithName, type PolicyView } from '../policy-view.ts';
 import {
   containerState,
   DIRECTIONS,
+  findScope,
   hasPlainName,
   isProtectable,
   type Line,
   type Member,
   type Scope,
 } from '../protection.ts';
-import { labelKey } from '../stored-rules.ts';
+import { labelKey } from '../subjects.ts';
 import {
   containerAt,
   hasOtherName,
   isToInternet,
+  LOOKUP,
   memberAt,
   OTHERS,
   refusedLookup,
@@ -75,8 +68,7 @@ interface Side extends Omit<Line, 'action'>, ListAdvice {
   state: Scope['state'];
 }
 
-const GUESSED_PORT =
-  'a refused lookup shows no port, so 443 is a guess; after allowing it, another port gets its own entry';
+const ALL_PORTS = 'a refused lookup shows no port, so allowing opens all ports of this name';
 
 const hasFlow = (sighting: Sighting): sighting is OfFlow => sighting.flow !== undefined;
 const lineFor = ({ selector, direction, entry }: Side, action: Line['action']): Line => ({
@@ -102,7 +94,11 @@ function listSides(view: PolicyView, sighting: OfFlow): Side[] {
     const isManaged = state !== 'off' && !view.hasOwnRules(memberAt(peer), direction);
     const anyName = isManaged && isDnsName(text) && hasOtherName(sighting.flow) ? ANY_NAME : '';
     const skipsName = isDnsName(sighting.server) && (anyName !== '' || text !== sighting.server);
-    const target = { peer: text, port: sighting.port, ...(skipsName && { uncheckedName: sighting.server }) };
+    const target = {
+      peer: text,
+      port: portOf(sighting),
+      ...(skipsName && { uncheckedName: sighting.server }),
+    };
     const { entry, alsoOpens } = adviseConnection(sighting.flow, target);
     const line = { selector: own.selector, direction, entry: entry + anyName };
     return [{ ...line, target, alsoOpens, labels: peer.labels, state: isManaged ? state : 'off' }];
@@ -114,8 +110,14 @@ function listSides(view: PolicyView, sighting: OfFlow): Side[] {
   ];
 }
 
-function withPort(peer: string, { port }: Sighting): string {
-  return connectionEntry({ peer, port });
+/** In a trial, the connection that follows a lookup passes, and shows its port in an entry of its own. */
+function portOf({ port, kind }: Sighting): string {
+  if (port !== LOOKUP) return port;
+  return kind === 'trial' ? '53/udp' : '';
+}
+
+function withPort(peer: string, sighting: Sighting): string {
+  return connectionEntry({ peer, port: portOf(sighting) });
 }
 
 function outsidePeer(
@@ -129,19 +131,24 @@ function outsidePeer(
   return hasNoNames && isDnsName(server) && !refusedLookup(flow) ? addressText(flow.destination.ip) : server;
 }
 
-function toQuery({ flow, server }: OfFlow): TraceQuery {
+function toQuery({ flow, server, kind }: OfFlow): TraceQuery {
   const labelsOf = (peer: api.FlowPeer, names: string[]): string[] => {
     if (isContainer(peer)) return labelsWithName(memberAt(peer));
     const host = peer.hidden ? WORLD : hostEntity(peer);
     return host === undefined ? [...names, `cidr:${parseCidr(peer.ip).text}`] : [`reserved:${host}`];
   };
-  const [source, refused, { request }] = [labelsOf(flow.source, []), refusedLookup(flow), flow];
-  if (refused !== undefined)
-    return { source, destination: [`fqdn:${refused}`], dports: [{ port: 443, protocol: 'TCP' }] };
+  const [source, { request }] = [labelsOf(flow.source, []), flow];
+  // A connection passes if a rule has any name of its address.
+  const names = new Set(
+    [server, ...(kind === 'trial' ? (flow.destination.dnsNames ?? []) : [])].filter(isDnsName),
+  );
   const protocol = flow.protocol.replace('v4', '') as TracePort['protocol'];
   return {
     source,
-    destination: labelsOf(flow.destination, isDnsName(server) ? [`fqdn:${server}`] : []),
+    destination: labelsOf(
+      flow.destination,
+      Array.from(names, (name) => `fqdn:${name}`),
+    ),
     dports: /^\d/.test(protocol) ? [] : [{ port: flow.icmp?.type ?? flow.destination.port ?? 0, protocol }],
     ...(request?.kind === 'http' && { request: { ...request, headers: [] } }),
     ...(request?.kind === 'tls' && { request }),
@@ -151,11 +158,24 @@ function toQuery({ flow, server }: OfFlow): TraceQuery {
 /** Returns why a side denies the connection of a sighting; undefined if it does not. */
 export function denialBy(view: PolicyView, sighting: Sighting, side: Direction): string | undefined {
   if (!hasFlow(sighting) || (side === 'egress' && isRefusedByServer(sighting.flow))) return undefined;
+  const name = refusedLookup(sighting.flow);
+  if (name !== undefined)
+    return side === 'ingress' || mayLookUp(view, sighting.flow.source, name)
+      ? undefined
+      : `no rule allows the lookup of ${name}`;
   const { verdict, reason } = view.trace(toQuery(sighting), side);
-  return verdict === 'denied' &&
-    !(side === 'egress' && hasInternet(view, sighting) && refusedLookup(sighting.flow))
-    ? reason
-    : undefined;
+  return verdict === 'denied' ? reason : undefined;
+}
+
+/** A list without names allows every lookup at the DNS servers that it has. */
+function mayLookUp(view: PolicyView, client: api.FlowPeer, name: string): boolean {
+  const list = view
+    .list(containerAt(client)?.selector ?? {}, 'egress')
+    .filter(({ action }) => action === 'allow');
+  const hasServer =
+    list.some(({ entry }) => /:53(\/udp)?$/.test(entry)) && !list.some(({ entry }) => isDnsEntry(entry));
+  const member = memberAt(client);
+  return (hasServer && !view.hasOwnRules(member, 'egress')) || view.mayResolve(labelsWithName(member), name);
 }
 
 function hasInternet(view: PolicyView, sighting: OfFlow): boolean {
@@ -167,18 +187,12 @@ function hasInternet(view: PolicyView, sighting: OfFlow): boolean {
   );
 }
 
-/** Returns the lines that record a new service of an enforced project; none if the container is not of one. */
-export function newcomerLines(view: PolicyView, member: Member): Line[] {
+/** Whether a container is of a service that learns because its enforced project did not have it. */
+export function isNewcomer(view: PolicyView, member: Member): boolean {
   const named = namedBy(member.name, member.labels);
-  const { selector } = named;
-  if (containerState(view.protection, named) !== 'enforced') return [];
-  if (DIRECTIONS.some((direction) => view.list(selector, direction).length > 0)) return [];
-  return DIRECTIONS.filter((direction) => !view.hasOwnRules(member, direction)).map((direction) => ({
-    selector,
-    direction,
-    action: 'allow',
-    entry: NOTHING,
-  }));
+  if (!isProtectable(named) || findScope(view.protection.scopes, named.selector)?.isNew !== true)
+    return false;
+  return DIRECTIONS.some((direction) => !view.hasOwnRules(member, direction));
 }
 
 function isListed(view: PolicyView, { selector, direction, entry }: Side): boolean {
@@ -197,9 +211,9 @@ function isListed(view: PolicyView, { selector, direction, entry }: Side): boole
 /** Whether a sighting still waits for a decision under these rules. */
 export function isUndecided(view: PolicyView, sighting: Sighting): boolean {
   if (view.dismissed.has(sighting.id)) return false;
-  if (!hasFlow(sighting)) return newcomerLines(view, sighting.newcomer!).length > 0;
+  if (!hasFlow(sighting)) return isNewcomer(view, sighting.newcomer!);
   const { kind, flow } = sighting;
-  if (kind === 'denied')
+  if (kind !== 'new')
     return (
       flow.reasonCode === DROP_HOST_POLICY_DENIED ||
       flow.direction === 'unknown' ||
@@ -228,12 +242,8 @@ export function findChoices(view: PolicyView, sighting: Sighting): Choices {
   const entry = `${sighting.client} -> ${withPort(sighting.server, sighting)}`.replaceAll(/[#\p{C}]/gu, '?');
   const ignore: Line[] = [{ selector: {}, direction: 'ingress', action: 'ignore', entry }];
   if (!hasFlow(sighting)) {
-    const lines = newcomerLines(view, sighting.newcomer!);
-    return {
-      allow: lines,
-      deny: lines,
-      note: `all its connections are denied; to let it learn, run \`weir protect ${sighting.client.split('/')[0]} --for 1h\``,
-    };
+    const note = `it learns, and its project accepts it; allowing only hides this entry, and \`weir protect ${sighting.client} --enforce\` or \`weir cut\` restricts it`;
+    return { allow: ignore, deny: [], note };
   }
   const obstacle = findObstacle(sighting);
   if (obstacle !== undefined) return { allow: [], deny: ignore, note: obstacle };
@@ -306,8 +316,8 @@ function allowLines(
     allow.push(lineFor({ ...side, selector, entry: advice.entry }, 'extend'));
     advised.push(advice);
   }
-  const notes = [refusedLookup(flow) && GUESSED_PORT, widthNote(advised)].filter(Boolean);
+  const opensAll = refusedLookup(flow) !== undefined && allow.some(({ entry }) => !entry.includes(':'));
   return allow.length > 0
-    ? { allow, note: isRefusedByServer(flow) ? '' : notes.join('; ') }
+    ? { allow, note: opensAll ? ALL_PORTS : refusedName(flow) ? '' : widthNote(advised) }
     : { allow, note: 'no further rule would help; `weir observe --verdict DROPPED` has the reason' };
 }

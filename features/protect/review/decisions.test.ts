@@ -10,14 +10,14 @@ import { toSighting } from './sighting.ts';
 
 const DENIAL = 'denied shop/db shop/web 80/tcp';
 
-test('the entry of a refused lookup says that its port is a guess', async () => {
+test('the entry of a refused lookup says that it opens all ports', async () => {
   const site = await enforcedSite();
   site.connect('shop/db mq.test 443');
   const entry = site.protector.entries.list().find(({ server }) => server === 'mq.test')!;
   const noteWith = (more: object) =>
-    findChoices(site.protector.view(), { ...entry, flow: { ...entry.flow!, ...more } }).note ?? '';
-  assert.match(noteWith({ dnsName: 'mq.test' }), /443 is a guess/);
-  assert.doesNotMatch(noteWith({}), /guess/);
+    findChoices(site.protector.view(), toSighting({ ...entry.flow!, ...more }, 'denied')!).note ?? '';
+  assert.match(noteWith({ dnsName: 'mq.test' }), /opens all ports of this name/);
+  assert.doesNotMatch(noteWith({}), /all ports/);
 });
 
 test('a denial is listed and announced once, with its first and last time on all hosts', async () => {

@@ -3,12 +3,14 @@ import { type api, type Steps, UserError } from '../../../base/core/index.ts';
 // past the index: it does not export the advice, which the page imports directly too
 import { isDnsName } from '../../../policy/advice/allowance.ts';
 import { isContainer, refusedName } from '../../../policy/advice/peers.ts';
-import { type Plan, timeText } from '../plan.ts';
+import type { Plan } from '../enforce.ts';
 import type { PolicyView } from '../policy-view.ts';
-import { type Line, lineKey, lineView, type Protection } from '../protection.ts';
+import { type Line, lineKey, lineView, type Protection, timeText } from '../protection.ts';
 import { denialBy, findChoices } from './choices.ts';
-import type { OpenEntry } from './open-entries.ts';
-import { OTHERS, WORLD } from './sighting.ts';
+import { canGroup, groupOf } from './groups.ts';
+import { KINDS, type OpenEntry } from './open-entries.ts';
+import { LOOKUP, NEW_SERVICE, OTHERS, WORLD } from './sighting.ts';
+import { findWidths } from './widths.ts';
 
 /** The ID of the one entry for all denied clients of the internet. */
 const OUTSIDE = 'outside';
@@ -19,21 +21,37 @@ const isOfScanner = ({ kind, client }: OpenEntry): boolean => kind === 'denied' 
 
 function sum(entries: readonly OpenEntry[]): OpenEntry {
   return {
-    ...(entries.find(({ kind }) => kind === 'denied') ?? entries[0]!),
+    ...entries.toSorted((a, b) => KINDS.indexOf(b.kind) - KINDS.indexOf(a.kind))[0]!,
     firstSeen: Math.min(...entries.map(({ firstSeen }) => firstSeen)),
     lastSeen: Math.max(...entries.map(({ lastSeen }) => lastSeen)),
     count: entries.reduce((total, { count }) => total + count, 0),
   };
 }
 
-/** Returns each entry once, denials first. Every host gets the same result. */
+/** Returns each entry once, denials first, and each group together. Every host gets the same result. */
 export function mergeEntries(entries: readonly OpenEntry[]): OpenEntry[] {
-  const order = ({ kind, client, server, port }: OpenEntry): string => [kind, client, server, port].join(' ');
+  const order = (entry: OpenEntry): string =>
+    [
+      KINDS.length - KINDS.indexOf(entry.kind),
+      entry.client,
+      groupOf(entry).name,
+      entry.server,
+      entry.port,
+    ].join(' ');
+  // In a trial, a lookup and its connection have both passed. Allowing the connection allows the lookup.
+  const connected = new Set(
+    entries.flatMap(({ client, server, port }) => (port === LOOKUP ? [] : `${client} ${server}`)),
+  );
+  const isImplied = ({ kind, client, server, port }: OpenEntry): boolean =>
+    kind === 'trial' && port === LOOKUP && connected.has(`${client} ${server}`);
   const byId = Map.groupBy(
-    entries.toSorted((a, b) => a.firstSeen - b.firstSeen),
+    entries.filter((each) => !isImplied(each)).toSorted((a, b) => a.firstSeen - b.firstSeen),
     ({ id }) => id,
   );
-  return Array.from(byId.values(), sum).toSorted((a, b) => (order(a) < order(b) ? -1 : 1));
+  return Array.from(byId.values(), sum)
+    .map((entry) => ({ entry, key: order(entry) }))
+    .toSorted((a, b) => (a.key < b.key ? -1 : 1))
+    .map(({ entry }) => entry);
 }
 
 /** Replaces the entries for denied clients of the internet by one. */
@@ -48,13 +66,23 @@ export function withOneForScanners(entries: readonly OpenEntry[]): OpenEntry[] {
 
 const OUTSIDE_NOTE = 'most of these are scanners; to open one port, see `weir review --outside`';
 
-export function* entryViews(view: PolicyView, entries: readonly OpenEntry[]): Steps<api.ReviewEntry[]> {
+export function* entryViews(
+  view: PolicyView,
+  entries: readonly OpenEntry[],
+  listed: readonly api.ListedContainer[],
+): Steps<api.ReviewEntry[]> {
   const views: api.ReviewEntry[] = [];
+  const groups = Map.groupBy(entries.filter(canGroup), (entry) => groupOf(entry).id);
   for (const entry of entries) {
     const { id, kind, client, server, port, count } = entry;
     const { allow, deny, note } =
       id === OUTSIDE ? { allow: [], deny: [], note: OUTSIDE_NOTE } : findChoices(view, entry);
     const times = { firstSeen: timeText(entry.firstSeen), lastSeen: timeText(entry.lastSeen) };
+    const widths = findWidths(entry, allow, listed).map(({ lines, ...width }) => ({
+      ...width,
+      allows: lines.map(lineView),
+    }));
+    const group = groupOf(entry);
     views.push({
       id,
       kind,
@@ -66,6 +94,8 @@ export function* entryViews(view: PolicyView, entries: readonly OpenEntry[]): St
       allows: allow.map(lineView),
       denies: deny.map(lineView),
       ...(note && { note }),
+      ...(widths.length > 0 && { widths }),
+      ...(canGroup(entry) && groups.get(group.id)!.length > 1 && { group }),
     });
     yield;
   }
@@ -83,6 +113,7 @@ function refusal(id: string, reason: string): UserError {
 export interface DecisionFacts {
   now: number;
   entries: readonly OpenEntry[];
+  listed: readonly api.ListedContainer[];
   blockListOf(name: string): string | undefined;
   /** Returns the policy as it would be with another protection. */
   preview(protection: Protection): PolicyView;
@@ -93,23 +124,51 @@ export function planDecision(view: PolicyView, request: api.ReviewDecision, fact
   const { action, ids } = request;
   const { scopes, lines } = view.protection;
   if (action === 'undo') {
-    const unknown = ids.find((id) => !lines.some(({ decision }) => decision === id));
+    const unknown = ids.find((id) => !lines.some((line) => isOfDecision(line, id)));
     if (unknown !== undefined) throw refusal(unknown, 'no decision has this ID; `weir protect` lists them');
-    return { protection: { scopes, lines: lines.filter(({ decision = '' }) => !ids.includes(decision)) } };
+    return {
+      protection: { scopes, lines: lines.filter((line) => !ids.some((id) => isOfDecision(line, id))) },
+    };
   }
   const entries = ids.flatMap((id) => findEntries(view, id, request, facts.entries));
   const added = entries.flatMap((entry) => {
-    const choices = findChoices(view, entry);
-    if (choices[action].length === 0) throw refusal(entry.id, choices.note ?? 'no rule can describe it');
+    const group = ids.includes(entry.id) ? undefined : ids.find((id) => id === groupOf(entry).id);
     const seconds = request.seconds ?? (entry.server === OTHERS ? FOLD_SECONDS : undefined);
     const until = seconds === undefined ? {} : { until: timeText(facts.now + seconds * 1000) };
-    return choices[action].map((line): Line => ({ ...line, decision: entry.id, ...until }));
+    return chosenLines(view, entry, request, facts).map((line): Line => ({
+      ...line,
+      decision: entry.id,
+      ...(group && { group }),
+      ...until,
+    }));
   });
   const present = new Set(lines.map(lineKey));
   const fresh = added.filter((line) => !present.has(lineKey(line)) && present.add(lineKey(line)));
   const protection = { scopes, lines: [...lines, ...fresh] };
   if (action === 'allow') requireAllowed(facts.preview(protection), entries, facts);
   return { protection };
+}
+
+const isOfDecision = ({ decision, group }: Line, id: string): boolean => decision === id || group === id;
+
+function chosenLines(
+  view: PolicyView,
+  entry: OpenEntry,
+  { action, width, ids }: api.ReviewDecision,
+  { listed }: DecisionFacts,
+): Line[] {
+  const choices = findChoices(view, entry);
+  const lines = action === 'deny' ? choices.deny : choices.allow;
+  if (lines.length === 0) throw refusal(entry.id, choices.note ?? 'no rule can describe it');
+  if (width === undefined) return lines;
+  const widths = action === 'deny' ? [] : findWidths(entry, lines, listed);
+  const found = widths.find(({ name }) => name === width);
+  // In a group, the domain itself has no pattern.
+  if (found !== undefined || (action === 'allow' && !ids.includes(entry.id))) return found?.lines ?? lines;
+  throw refusal(
+    entry.id,
+    `it has no width ${width}; it has ${widths.map(({ name }) => name).join(', ') || 'none'}`,
+  );
 }
 
 function findEntries(
@@ -119,12 +178,16 @@ function findEntries(
   open: readonly OpenEntry[],
 ): OpenEntry[] {
   if (id === OUTSIDE && action === 'allow') throw refusal(id, OUTSIDE_NOTE);
-  const found = open.filter((entry) => (id === OUTSIDE ? isOfScanner(entry) : entry.id === id));
+  const isInGroup = (entry: OpenEntry): boolean =>
+    id.startsWith('g') && canGroup(entry) && groupOf(entry).id === id;
+  const found = open.filter((entry) =>
+    id === OUTSIDE ? isOfScanner(entry) : entry.id === id || isInGroup(entry),
+  );
   if (found.length > 0 || id === OUTSIDE) return found;
-  const line = view.protection.lines.find(({ decision }) => decision === id);
+  const line = view.protection.lines.find((each) => isOfDecision(each, id));
   if (line === undefined) throw refusal(id, 'it is not open; `weir review` lists those that are');
   if (
-    view.dismissed.has(id) === (action === 'deny') &&
+    (line.entry.endsWith(NEW_SERVICE) || view.dismissed.has(line.decision) === (action === 'deny')) &&
     (line.until === undefined) === (seconds === undefined)
   )
     return [];
@@ -141,7 +204,7 @@ function requireAllowed(after: PolicyView, entries: readonly OpenEntry[], facts:
         `the block list ${list} would still refuse the name: see \`weir block check ${server}\``,
       );
   }
-  for (const entry of entries.filter(({ kind }) => kind === 'denied')) {
+  for (const entry of entries.filter(({ kind }) => kind !== 'new')) {
     const reason = denialBy(after, entry, 'egress') ?? denialBy(after, entry, 'ingress');
     if (reason !== undefined) throw refusal(entry.id, `other rules would still deny it: ${reason}`);
   }

@@ -67,8 +67,9 @@ test('the entry of a new service lasts while that container runs, however old it
   site.run('shop/cache');
   const [before] = (await site.entries()).values();
   site.now += 40 * 86_400_000;
-  assert.deepEqual([...(await site.entries()).values()], [before]);
+  assert.equal([...(await site.entries()).values()][0]?.firstSeen, before!.firstSeen);
   site.members.delete('shop/cache');
+  site.now += 40 * 86_400_000;
   assert.deepEqual(await site.open(), []);
 });
 
@@ -154,7 +155,7 @@ test('a new connection needs a lookup of its names only while something learns, 
   const withOwnNames = context.mock.fn((each: api.Flow) => each);
   const entries = new OpenEntries({
     ...{ view: () => site.protector.view(), revision: () => site.policy.revision },
-    ...{ members: () => [], withOwnNames, keepMs: 1_000 },
+    ...{ members: () => [], withOwnNames, isOfContainer: () => false, keepMs: 1_000 },
   });
   const occurrence = { time: 0n, sourcePort: 1, path: undefined, latencyMs: undefined };
   const allowed = { ...flow, type: 'policy-verdict', verdict: 'allowed' } as const;

@@ -5,17 +5,29 @@
 import { type api, Listeners, type Steps } from '../../../base/core/index.ts';
 import { assembleFlow, type FlowKind, namedBy, type Occurrence } from '../../../observe/index.ts';
 import type { PolicyView } from '../policy-view.ts';
-import { type Member, selectorKey } from '../protection.ts';
-import { isUndecided, newcomerLines } from './choices.ts';
-import { containerAt, fold, newcomerSighting, type Sighting, sightingKind, toSighting } from './sighting.ts';
+import { containerState, type Member, type Scope, selectorKey } from '../protection.ts';
+import { isNewcomer, isUndecided } from './choices.ts';
+import {
+  containerAt,
+  fold,
+  memberAt,
+  newcomerSighting,
+  type Sighting,
+  sightingKind,
+  toSighting,
+} from './sighting.ts';
+import { asQuery, isTried, trialSighting } from './trial.ts';
 
 /**
- * @limit policy | open entries of `weir review` for one client on one host, new and denied ones each | Further ones are
+ * @limit policy | open entries of `weir review` for one client on one host, of each kind | Further ones are
  * folded into one entry for the internet, and one for other servers.
  */
 const MAX_OF_CLIENT = 50;
-/** @limit policy | open entries of `weir review` on one host, new and denied ones each | Further ones are folded into one. */
+/** @limit policy | open entries of `weir review` on one host, of each kind | Further ones are folded into one. */
 const MAX_ENTRIES = 1_000;
+const MAX_REMEMBERED = 16_384;
+/** An entry gives way to one of a later kind: the proxy can still deny a connection that the datapath has allowed. */
+export const KINDS: readonly Sighting['kind'][] = ['new', 'trial', 'denied'];
 
 export interface OpenEntry extends Sighting {
   firstSeen: number;
@@ -30,6 +42,7 @@ export interface EntrySources {
   members(): Member[];
   /** Returns a flow with only those DNS names for which a rule would help its client. */
   withOwnNames(flow: api.Flow): api.Flow;
+  isOfContainer(address: string): boolean;
   /** For how long an entry stays without a further flow. */
   keepMs: number;
 }
@@ -47,7 +60,10 @@ export class OpenEntries {
   /** The entry for each kind of flow, which thousands of flows a second can share. */
   #ofKind = new WeakMap<FlowKind, OpenEntry | undefined>();
   #view: PolicyView | undefined;
-  #isLearning = false;
+  /** The state of each container by its name, with the labels that it had then. */
+  readonly #states = new Map<string, { labels: readonly string[]; state: Scope['state'] }>();
+  /** The flows that a trial allows. */
+  readonly #allowed = new Set<string>();
 
   constructor(sources: EntrySources) {
     this.#sources = sources;
@@ -74,13 +90,13 @@ export class OpenEntries {
 
   addFlow(flow: FlowKind, occurrence: Occurrence): void {
     const kind = sightingKind(flow);
-    if (kind === undefined) return;
+    if (kind === undefined && !isTried(flow)) return;
     const view = this.#currentView();
-    if (kind === 'new' && !this.#isLearning) return;
+    if (kind !== 'denied' && !this.#isWatched(view, flow.source) && !this.#isWatched(view, flow.destination))
+      return;
     const time = Number(occurrence.time / 1_000_000n);
     if (!this.#ofKind.has(flow)) {
-      const sighting = toSighting(this.#sources.withOwnNames(assembleFlow(flow, occurrence)), kind);
-      const found = sighting && this.#find(view, sighting, time);
+      const found = this.#entryFor(view, flow, assembleFlow(flow, occurrence), time);
       this.#ofKind.set(flow, found);
     }
     const entry = this.#ofKind.get(flow);
@@ -90,6 +106,37 @@ export class OpenEntries {
     this.changes.flows++;
   }
 
+  /** Whether an end learns or is in trial. This runs for each flow of a host that has enforced everything. */
+  #isWatched(view: PolicyView, peer: api.FlowPeer): boolean {
+    return ['learning', 'trial'].includes(this.#stateOf(view, peer));
+  }
+
+  #stateOf(view: PolicyView, peer: api.FlowPeer): Scope['state'] {
+    const { containerName, labels } = peer;
+    if (view.protection.scopes.length === 0 || containerName === undefined) return 'off';
+    const known = this.#states.get(containerName);
+    if (known?.labels === labels) return known.state;
+    if (this.#states.size >= MAX_REMEMBERED) this.#states.clear();
+    const named = containerAt(peer);
+    const state = named === undefined ? 'off' : containerState(view.protection, named);
+    this.#states.set(containerName, { labels, state });
+    return state;
+  }
+
+  #entryFor(view: PolicyView, kind: FlowKind, flow: api.Flow, time: number): OpenEntry | undefined {
+    const ends = [flow.source, flow.destination];
+    for (const end of ends)
+      if (this.#stateOf(view, end) === 'learning') this.#noteNewcomer(view, memberAt(end), time);
+    const isOnTrial = isTried(kind) && ends.some((end) => this.#stateOf(view, end) === 'trial');
+    const tried = isOnTrial ? asQuery(flow, (address) => this.#sources.isOfContainer(address)) : undefined;
+    if (this.#allowed.size >= MAX_REMEMBERED) this.#allowed.clear();
+    const seenAs = sightingKind(kind);
+    const sighting =
+      (tried && trialSighting(view, this.#sources.withOwnNames(tried), this.#allowed)) ??
+      (seenAs && toSighting(this.#sources.withOwnNames(flow), seenAs));
+    return sighting && this.#find(view, sighting, time);
+  }
+
   /** Removes the entries that are decided, allowed by now, or old. Adds one for each new service of an enforced project. */
   *update(now: number): Steps<void> {
     if (this.isUnused) return;
@@ -97,27 +144,29 @@ export class OpenEntries {
     const running = new Map(
       members.map((each) => [selectorKey(namedBy(each.name, each.labels).selector), each.labels]),
     );
+    for (const member of members) this.#noteNewcomer(this.#currentView(), member, now);
     for (const entry of this.#entries.values()) {
       const view = this.#currentView();
       if (entry.flow !== undefined) entry.flow = withLabels(entry.flow, running);
       const rules = this.#rulesText(view, entry, this.#sources.revision());
-      const isGone = entry.newcomer
-        ? !members.some(({ name }) => name === entry.newcomer?.name)
-        : now - entry.lastSeen > this.#sources.keepMs;
+      const isGone = now - entry.lastSeen > this.#sources.keepMs;
       if (isGone || (this.#openUnder.get(entry) !== rules && !isUndecided(view, entry))) this.#remove(entry);
       this.#openUnder.set(entry, rules);
       yield;
     }
-    const view = this.#currentView();
-    for (const member of members)
-      if (newcomerLines(view, member).length > 0) this.#find(view, newcomerSighting(member), now);
+  }
+
+  #noteNewcomer(view: PolicyView, member: Member, now: number): void {
+    const entry = isNewcomer(view, member) ? this.#find(view, newcomerSighting(member), now) : undefined;
+    if (entry !== undefined) entry.lastSeen = now;
   }
 
   #currentView(): PolicyView {
     const view = this.#sources.view();
     if (view === this.#view) return view;
     this.#ofKind = new WeakMap();
-    this.#isLearning = view.protection.scopes.some(({ state }) => state === 'learning');
+    this.#states.clear();
+    this.#allowed.clear();
     return (this.#view = view);
   }
 
@@ -134,8 +183,7 @@ export class OpenEntries {
     if (view.dismissed.has(id)) return undefined;
     const known = this.#entries.get(id);
     if (known?.kind === kind) return known;
-    // The proxy can still deny a connection that the datapath has allowed.
-    if (known?.kind === 'denied') return undefined;
+    if (known !== undefined && KINDS.indexOf(known.kind) > KINDS.indexOf(kind)) return undefined;
     const isCertain = kind === 'denied' && flow?.policyRevision === this.#sources.revision();
     if (!isCertain && !isUndecided(view, sighting)) return undefined;
     if (known !== undefined) this.#remove(known);

@@ -88,10 +88,10 @@ test('only a request to the outside can have another name than the resolved one'
   assert.deepEqual(flows.map(hasOtherName), [true, false, false, false]);
 });
 
-test('a refused lookup is listed with the port of HTTPS, unless the resolver has asked by itself', () => {
+test('a refused lookup is listed without a port, unless the resolver has asked by itself', () => {
   const lookUp = (dnsName: string, more = {}) => entryOf({ direction: 'egress', dnsName, ...more });
   const searchDomain = 'corp.example';
-  assert.equal(lookUp('git.corp.example', { searchDomain }), 'app3 -> git.corp.example 443/tcp');
+  assert.equal(lookUp('git.corp.example', { searchDomain }), 'app3 -> git.corp.example lookup');
   assert.equal(lookUp('pypi.org.corp.example', { searchDomain }), undefined);
   assert.deepEqual([lookUp('db'), lookUp('9.113.0.203.in-addr.arpa')], [undefined, undefined]);
 });

@@ -13,7 +13,7 @@ import { type Member, selectorName } from '../protection.ts';
 
 export interface Sighting extends Pick<api.ReviewEntry, 'id' | 'kind' | 'client' | 'server' | 'port'> {
   flow?: api.Flow;
-  /** In place of a flow: a container of an enforced project whose service has no rules. */
+  /** In place of a flow: a container of a service that its enforced project did not have. */
   newcomer?: Member;
   /** Set if it stands for all further sightings past a limit. */
   isFolded?: true;
@@ -21,6 +21,9 @@ export interface Sighting extends Pick<api.ReviewEntry, 'id' | 'kind' | 'client'
 
 export const WORLD = 'world';
 export const OTHERS = '(others)';
+export const NEW_SERVICE = '(new service)';
+/** Stands in place of the port, which a lookup does not show. */
+export const LOOKUP = 'lookup';
 const DNS_PORT = 53;
 const ECHO_TYPES = new Set([8, 128]);
 
@@ -57,7 +60,7 @@ function isSettled(flow: api.Flow, kind: Sighting['kind']): boolean {
       isContainer(source) && source.endpointId === undefined && source.cluster === undefined;
     return isOfOtherHost || (destination.port === DNS_PORT && !isContainer(destination));
   }
-  if (flow.reasonCode !== DROP_HOST_POLICY_DENIED && !lacksRule(flow)) return true;
+  if (kind === 'denied' && flow.reasonCode !== DROP_HOST_POLICY_DENIED && !lacksRule(flow)) return true;
   const name = refusedLookup(flow);
   return name !== undefined && isStrayLookup(name, flow.searchDomain);
 }
@@ -85,8 +88,7 @@ export function toSighting(flow: api.Flow, kind: Sighting['kind']): Sighting | u
     return withId({ kind, flow, client: WORLD, server: 'host', port: '' });
   const client = inside ?? outsideClient(flow.source);
   const name = refusedLookup(flow);
-  // A lookup shows no port. If the client wants another one than that of HTTPS, its next attempt gets an entry.
-  if (name !== undefined) return withId({ kind, flow, client, server: name, port: '443/tcp' });
+  if (name !== undefined) return withId({ kind, flow, client, server: name, port: LOOKUP });
   const server = insideName(flow.destination) ?? outsideName(flow);
   const detail = hasOtherName(flow) && isDnsName(server) ? 'other name' : '';
   return withId({ kind, flow, client, server, port: portText(flow) }, detail);
@@ -137,7 +139,7 @@ export function isToInternet(flow: api.Flow): boolean {
 
 export function newcomerSighting(newcomer: Member): Sighting {
   const client = selectorName(namedBy(newcomer.name, newcomer.labels).selector);
-  return withId({ kind: 'denied', newcomer, client, server: '(new service)', port: '' });
+  return withId({ kind: 'new', newcomer, client, server: NEW_SERVICE, port: '' });
 }
 
 /** Returns the sighting for all further ones of this client, or of all clients. */

@@ -1,6 +1,6 @@
 /** Describes the difference between two revisions of the policy for people: which rules have changed, and in which lines. */
 import { type api, isSameJson } from '../../../base/core/index.ts';
-import { isProtectRule, type Rule } from '../../../policy/index.ts';
+import { protectLines, protectRecord, type Rule } from '../../../policy/index.ts';
 import { byLabels } from '../difference.ts';
 
 /** A summary has only a few short names, because 100 of them are read and written together. */
@@ -43,9 +43,9 @@ export function changeSummary(before: readonly Rule[], after: readonly Rule[]): 
   return { first, more: groups.length - first.length };
 }
 
-/** Returns the entries of a rule of `weir protect`, which lists them in its description; none for other rules. */
+/** Returns the entries of a rule of `weir protect`; none for other rules. */
 function entryLines(rule: Rule): string[] {
-  return isProtectRule(rule) ? (rule.description ?? '').split('\n').filter(Boolean) : [];
+  return protectLines(protectRecord(rule));
 }
 
 /** Returns a line for each field of a rule, and for each item of its lists. */

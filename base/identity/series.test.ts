@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { seriesOf } from './series.ts';
+
+const of = (name: string, image: string, program = '', hasTerminal = false) =>
+  seriesOf({ name, image, program, hasTerminal });
+
+test('releases, numbered jobs and unnamed runs have one name each time', () => {
+  const found = [
+    of('blog-web-4f1c9a7', 'acme/blog:4f1c9a7'),
+    of('blog-web-abcdefa', 'acme/blog:abcdefa'),
+    of('blog-web-v1.2', 'docker.io/acme/blog:v1.2@sha256:00'),
+    of('blog-web-b82d6e0', 'acme/blog'),
+    of('blog-2027-01-08_0300-web', 'acme/blog'),
+    of('blog-0b5e2f6c-1d2e-4a3b-8c4d-5e6f7a8b9c0d-web', 'acme/blog'),
+  ];
+  assert.deepEqual(new Set(found), new Set(['blog-web--acme_blog']));
+  assert.equal(of('CI-TASK-17_JOB-test', 'hub.example:5000/ci'), 'CI-TASK-JOB-test--hub.example_5000_ci');
+  assert.equal(of('busy_burnell', 'docker.io/library/postgres:17', '/bin/pg_dump'), 'pg_dump--postgres');
+  assert.equal(of('busy_burnell', 'postgres'), 'run--postgres');
+});
+
+test('another role or another repository is another series', () => {
+  assert.equal(of('blog-job-4f1c9a7', 'acme/blog'), 'blog-job--acme_blog');
+  assert.equal(of('blog-web-4f1c9a7', 'other/blog'), 'blog-web--other_blog');
+});
+
+test('containers that run side by side, a shell, and an image without a name are in no series', () => {
+  const found = [
+    of('tenant-17', 'acme/blog'),
+    of('postgres-16', 'postgres:16'),
+    of('defaced', 'acme/blog'),
+    of('0b5e2f6c-1d2e-4a3b-8c4d-5e6f7a8b9c0d', 'acme/game'),
+    of('busy_burnell', 'alpine', 'sh', true),
+    of('busy_burnell', `sha256:${'a'.repeat(64)}`),
+    of('blog-web-4f1c9a7', '4f1c9a7b82d6'),
+    of('blog-web-4f1c9a7', ''),
+  ];
+  assert.deepEqual(new Set(found), new Set([undefined]));
+});

@@ -1,0 +1,91 @@
+/** Asks all hosts for their open entries and their containers. */
+import { type api, describeError, HostError } from '../../base/core/index.ts';
+import type { Questions } from '../../cluster/index.ts';
+import { isProtectRule, type Rule } from '../../policy/index.ts';
+import type { Member } from './protection.ts';
+import type { OpenEntry } from './review/open-entries.ts';
+
+const QUESTION = 'review';
+const ANSWER_MS = 2_000;
+/** The format of the stored rules that this release reads. weir 0.5.0 sends none, and refuses the field `protect`. */
+export const FORMAT = 2;
+
+export interface Report {
+  entries: OpenEntry[];
+  members: Member[];
+  format?: number;
+}
+
+export interface Reports extends Report {
+  unavailable: api.UnavailableHost[];
+  /** The hosts whose release cannot read these rules. */
+  earlier: string[];
+  /** Those of them that have no `weir protect` at all. */
+  unaware: string[];
+}
+
+export type HostQuestions = Pick<Questions, 'others' | 'handle' | 'askIfKnown'>;
+
+export class HostReports {
+  readonly #questions: HostQuestions;
+  readonly #own: () => Promise<Report>;
+  /** The hosts whose last answer has shown a release that can enforce these rules. */
+  readonly #upToDate = new Set<string>();
+
+  constructor(questions: HostQuestions, own: () => Promise<Report>) {
+    this.#questions = questions;
+    this.#own = own;
+    questions.handle(QUESTION, own);
+  }
+
+  /** A host that does not answer passes `requireRelease`, so before a change, a host whose release is unknown gets the full timeout. */
+  async collect(purpose: 'read' | 'change'): Promise<Reports> {
+    const [unavailable, earlier, unaware] = [[] as api.UnavailableHost[], [] as string[], [] as string[]];
+    const ask = async (node: string): Promise<Report | never[]> => {
+      try {
+        const timeout = purpose === 'read' || this.#upToDate.has(node) ? ANSWER_MS : { fullMs: ANSWER_MS };
+        const answer = (await this.#questions.askIfKnown(node, QUESTION, {}, timeout)) as Report | undefined;
+        if (answer?.format === FORMAT) this.#upToDate.add(node);
+        else {
+          this.#upToDate.delete(node);
+          earlier.push(node);
+        }
+        if (answer !== undefined) return answer;
+        unaware.push(node);
+        unavailable.push({ node, reason: 'it has an older version of weir' });
+      } catch (error) {
+        unavailable.push({ node, reason: describeError(error) });
+      }
+      return [];
+    };
+    const all = (await Promise.all([this.#own(), ...this.#questions.others.map(ask)])).flat();
+    return {
+      entries: all.flatMap(({ entries }) => entries),
+      members: all.flatMap(({ members }) => members),
+      unavailable,
+      earlier,
+      unaware,
+    };
+  }
+}
+
+/** Whether weir 0.4.0 would refuse a rule, or ignore its denied names and its ends. */
+export function needsRelease(rule: Rule): boolean {
+  const items = [...(rule.ingress ?? []), ...(rule.egress ?? [])];
+  return (
+    isProtectRule(rule) ||
+    items.some(({ toPorts = [] }) => toPorts.some(({ otherProtocols }) => otherProtocols))
+  );
+}
+
+/** An earlier release would refuse these rules, and with them every later change of the policy. */
+export function requireRelease({ earlier }: Pick<Reports, 'earlier'>): void {
+  if (earlier.length > 0)
+    throw new HostError(
+      'CLUSTER_UNREACHABLE',
+      `${earlier.join(', ')} cannot enforce this version's rules of weir protect, or rules with otherProtocols`,
+      {
+        hint: 'upgrade weir on all hosts first',
+      },
+    );
+}
