@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154 # scripts/quickstart sets the variables
-# The demonstration of quickstart: four containers, a policy on ports, and a rule on requests.
+# The demonstration of quickstart: four containers, rules that weir learns, a policy on ports, and a rule on requests.
 
 network='weir-net'
 image='weir-demo'
@@ -52,6 +52,26 @@ verdict() {
   if docker exec "weir-$1" curl -sfm 3 http://weir-app1 >/dev/null 2>&1; then echo allowed; else echo denied; fi
 }
 
+# review_shows PATTERN: whether `weir review` has such a line.
+review_shows() { "$weir" review --list | grep -E "$1"; }
+
+demonstrate_learning() {
+  local client=${containers[2]} learned other denial
+  "$weir" protect "$client" --off --yes >/dev/null
+  "$weir" protect "$client" >/dev/null
+  verdict app3 >/dev/null
+  wait_for 30 review_shows "new +$client +weir-app1 " >/dev/null || true
+  printf '\n%s\n' "$("$weir" protect "$client" --enforce --yes)"
+  learned=$(verdict app3) other=allowed
+  docker exec "$client" curl -sfm 1 http://weir-app2 >/dev/null 2>&1 || other=denied
+  wait_for 30 review_shows "denied +$client +weir-app2 " >/dev/null || true
+  denial=$(review_shows "denied +$client +weir-app2 " || true)
+  "$weir" protect "$client" --off --yes >/dev/null
+  printf '\napp3 -> app1:80 %s\napp3 -> app2:80 %s, which weir review shows as:\n%s\n\n' "$learned" "$other" "$denial"
+  [[ "$learned $other" == "allowed denied" && -n $denial ]] ||
+    fail "unexpected verdicts: app3 should reach only app1" "rules of your own may apply: sudo weir policy get"
+}
+
 policy() { sed 's/l3-l4-example/weir-quickstart/' examples/l3_l4_policy.json; }
 delete_policy() { "$weir" policy delete name=weir-quickstart >/dev/null 2>&1 || true; }
 
@@ -98,13 +118,17 @@ demonstrate_requests() {
 }
 
 demonstration() {
-  say "starting three containers on network $network: app1 is a web server, app2 and app3 are clients; the policy allows only app2 to connect to port 80 of app1"
+  say "starting three containers on network $network: app1 is a web server, app2 and app3 are clients"
   start_containers
+  say "app3 calls app1 while weir learns, and then gets only that: weir protect weir-app3; weir protect weir-app3 --enforce"
+  demonstrate_learning
+  say "importing a policy that allows only app2 to connect to port 80 of app1"
   demonstrate
   say "starting a web server with a rule on requests: docker run -l weir.ingress='$site_rule'"
   demonstrate_requests
   cat <<TEXT
 The agent and the four containers are running. Try next, as root:
+  weir protect --all --auto                                  # learns, tries and enforces the rules of all containers
   weir status
   weir endpoint list
   weir policy import $(printf %q "$root")/examples/l3_l4_policy.json

@@ -33,6 +33,10 @@ async function expectNothingLeft(host: LabHost): Promise<void> {
 quickstart.test('shows the verdicts, also when it is run again', async (host) => {
   const output = await host.run([QUICKSTART], TIMEOUT);
   assert.match(output, MATRIX);
+  assert.match(
+    output,
+    /egress +weir:name=weir-app1:80\/tcp[^]*app3 -> app2:80 denied.*\n\w+ +denied +weir-app3/,
+  );
   assert.match(output, /GET \/public\/ +200\n.*GET \/private +403.*\nxx Request http .*\/private => 403/);
   const agent = await host.run(['cat', '/run/weir-quickstart/supervisor.pid']);
   assert.match(await host.run([QUICKSTART], TIMEOUT), MATRIX);
