@@ -31,6 +31,7 @@ import { flows } from './flows.ts';
 import { clusterFootprint, footprint } from './footprint.ts';
 import { page } from './page.ts';
 import { protectNames } from './protect-names.ts';
+import { protectPlan, protectTrial } from './protect-trial.ts';
 import { protect } from './protect.ts';
 import { history } from './history.ts';
 import { hostStack } from './host-stack.ts';
@@ -104,6 +105,8 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'dns-addresses': { run: dnsAddresses, rounds: 9 },
   'dns-siblings': { run: dnsSiblings, rounds: 31 },
   'protect-names': { run: protectNames, rounds: 5 },
+  'protect-plan': { run: protectPlan, rounds: 5 },
+  'protect-trial': { run: protectTrial, rounds: 15 },
   requests: { run: requests, rounds: 15 },
   https: { run: https, rounds: 15 },
   'first-request': { run: firstRequest, rounds: 31 },
@@ -178,6 +181,8 @@ const IPV4_ONLY = new Set([
   'history',
   'protect',
   'protect-names',
+  'protect-plan',
+  'protect-trial',
 ]);
 
 const ARGUMENTS = {

@@ -24,12 +24,11 @@ async function measure(
     }
     return { what: `weir ${line}`, unit: 'ms', bar: { atMost }, rounds, value: spread(values) };
   };
-  const plan = await time('protect --all --enforce --dry-run', 2_000, 'protect --all --off --yes');
   const enforce = await time('protect --all --enforce --yes', 5_000, 'protect --all --off --yes');
   await knock(testbed, addresses);
   const { entries } = JSON.parse(await host.weir('review', '-o', 'json')) as api.Review;
   const review = { ...(await time('review --list', 1_000)), what: `weir review, ${entries.length} entries` };
-  return [await time('ps', 1_000), review, plan, enforce];
+  return [await time('ps', 1_000), review, enforce];
 }
 
 export async function protect(testbed: Testbed, rounds: number): Promise<Report> {

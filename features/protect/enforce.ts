@@ -77,16 +77,28 @@ function predates(selector: Selector, time: number, { listed }: Facts): boolean 
   return own.length > 0 && own.every(({ startedAt = '' }) => Date.parse(startedAt) < time);
 }
 
+/** A service that is new to a project stays so, unless the project learns from its connections now. */
+function servicesOf(
+  project: Selector,
+  former: Scope | undefined,
+  { lines, present }: Record<'lines' | 'present', readonly { selector: Selector }[]>,
+  start: number,
+): string[] {
+  const added = start < Infinity || former?.services === undefined ? servicesIn(project, present) : [];
+  return [...new Set([...(former?.services ?? servicesIn(project, lines)), ...added])].toSorted();
+}
+
 function findSteps(
   { scopes, lines }: Protection,
   { targets, known }: Targets,
   { state, sinceSeconds, unattended }: EnforceOptions,
   facts: Facts,
 ): Step[] {
+  const present = [...known, ...facts.listed.map((each) => ({ selector: listedSelector(each) }))];
   return targets.flatMap((selector): Step | [] => {
     const former = findScope(scopes, selector);
     // A trial that the user asks for stays a trial.
-    const autoSeconds = state === 'trial' && unattended === undefined ? undefined : former?.autoSeconds;
+    const { autoSeconds } = (state === 'trial' && unattended === undefined ? undefined : former) ?? {};
     if (former?.state === state && sinceSeconds === undefined && former.autoSeconds === autoSeconds)
       return [];
     const start = learningStart(former, facts.now, sinceSeconds);
@@ -97,19 +109,7 @@ function findSteps(
       ...(autoSeconds && { autoSeconds }),
     };
     if (start < Infinity) scope.watchedSeconds = watchedSeconds(selector, former, start, facts);
-    if (unattended === 'auto' && state === 'trial' && predates(selector, start, facts))
-      scope.awaitsStart = true;
-    if (isProject(selector)) {
-      const kept = former?.services ?? servicesIn(selector, lines);
-      const added =
-        start < Infinity || former?.services === undefined
-          ? servicesIn(selector, [
-              ...known,
-              ...facts.listed.map((each) => ({ selector: listedSelector(each) })),
-            ])
-          : [];
-      scope.services = [...new Set([...kept, ...added])].toSorted();
-    }
+    if (isProject(selector)) scope.services = servicesOf(selector, former, { lines, present }, start);
     return { scope, start };
   });
 }
@@ -127,6 +127,9 @@ export function* enforce(
 ): Steps<Plan> {
   const [{ known }, { only, exact, unattended }, { seen, pings, listed }] = [about, options, facts];
   const steps = findSteps(view.protection, about, options, facts);
+  if (unattended === 'auto' && options.state === 'trial')
+    for (const { scope, start } of steps)
+      if (predates(scope.selector, start, facts)) scope.awaitsStart = true;
   const stored = steps.map(({ scope: { watchedSeconds: _watchedSeconds, ...scope } }) => scope);
   const starts = new Map<Scope | undefined, number>(stored.map((scope, at) => [scope, steps[at]!.start]));
   const all = distinct<Scope>([...view.protection.scopes, ...stored]);

@@ -101,6 +101,9 @@ function DenyEffect({ entry: { denies = [], kind } }: { entry: Entry }): JSX.Ele
   );
 }
 
+/** The entry of a new service has nothing to deny. */
+const isOnlyNotice = ({ allows, denies }: Entry): boolean => denies?.length === 0 && allows.length > 0;
+
 function WiderChoices({
   entry,
   button,
@@ -160,11 +163,7 @@ function Choices({ entry, close }: { entry: Entry; close(): void }): JSX.Element
         </Choice>
       )}
       <WiderChoices entry={entry} button={button} />
-      {entry.denies?.length === 0 && entry.allows.length > 0 ? null : carriesPage(
-          entry,
-          proxy,
-          containers,
-        ) ? (
+      {isOnlyNotice(entry) ? null : carriesPage(entry, proxy, containers) ? (
         <>
           <p class="note">You reach this page through {proxy}, so denying this could lock you out.</p>
           <Snippet title="To deny it, on the host" text={`sudo weir review --deny ${entry.id}`} />

@@ -140,7 +140,7 @@ async function checkedFile(io: Io, path: string): Promise<{ text: string; entrie
     import('../rules-file.ts'),
     readPolicyFiles([path], io),
   ]);
-  const [{ name = path, text = '' } = {}] = sources;
+  const { name, text } = sources[0]!;
   if (sources.length > 1) throw usage(`${path} has several files`, 'name one of them');
   try {
     return { text, entries: readRulesFile(text, name).lines.length };

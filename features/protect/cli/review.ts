@@ -109,6 +109,16 @@ function readAnswer(answer: string, seconds?: number): Omit<api.ReviewDecision, 
   return action && { action, ...(seconds && { seconds }) };
 }
 
+/** An answer that ends with `g` is for the entry's group. */
+function readChoice(
+  answer: string,
+  entry: api.ReviewEntry,
+  seconds?: number,
+): { decision: ReturnType<typeof readAnswer>; id: string } {
+  const group = /^.g$/.test(answer) ? entry.group : undefined;
+  return { decision: readAnswer(group ? answer[0]! : answer, seconds), id: (group ?? entry).id };
+}
+
 async function askForEach(io: Io, client: Client, dialog: Dialog, options: Options): Promise<void> {
   const asked = new Set<string>();
   for (;;) {
@@ -118,8 +128,7 @@ async function askForEach(io: Io, client: Client, dialog: Dialog, options: Optio
     const answer = entry && (await dialog.ask(question(entry)));
     if (entry === undefined || answer === undefined || /^q(uit)?$/.test(answer)) return;
     asked.add(entry.id);
-    const group = /^.g$/.test(answer) ? entry.group : undefined;
-    const [decision, { id }] = [readAnswer(group ? answer[0]! : answer, options.for), group ?? entry];
+    const { decision, id } = readChoice(answer, entry, options.for);
     try {
       const result = decision && (await client.call('decideReview', { body: { ...decision, ids: [id] } }));
       io.err(

@@ -5,7 +5,6 @@
  */
 import type { api } from '../../../base/core/index.ts';
 import type { FlowKind } from '../../../observe/index.ts';
-import { isContainer } from '../../../policy/advice/peers.ts';
 import type { PolicyView } from '../policy-view.ts';
 import { containerState, DIRECTIONS } from '../protection.ts';
 import { denialBy } from './choices.ts';
@@ -19,7 +18,8 @@ export function isTried(flow: FlowKind): boolean {
   if (flow.dns !== undefined) return flow.dns.rcode === 0;
   if (flow.request !== undefined) return sightingKind(flow) !== 'denied';
   return (
-    sightingKind(flow) === 'new' && (flow.destination.port !== DNS_PORT || isContainer(flow.destination))
+    sightingKind(flow) === 'new' &&
+    (flow.destination.port !== DNS_PORT || containerAt(flow.destination) !== undefined)
   );
 }
 
