@@ -176,3 +176,20 @@ test("a container of `compose run` is marked, unless a network gives it its serv
   assert.equal(await isMarked('True', ['run-1'], ['api']), false);
   assert.equal(await isMarked('False', ['run-1']), false);
 });
+
+test("a service and a sandbox are in no series, and an image's label does not take a container out of its own", async () => {
+  const files = {
+    seriesOf: () => 'run--alpine',
+    imageLabelsOf: () => Promise.resolve(undefined),
+    namesOf: () => new Map(),
+    volumeSourcesOf: () => [],
+  };
+  const seriesWith = async (labels: Labels, ofImage: Labels = {}) =>
+    (await ownLabels({ files }).of(containerOf(labels), imageOf(ofImage))).series;
+  const sandbox = { 'weir.only-labels': 'true' };
+  assert.deepEqual(
+    [await seriesWith({}), await seriesWith(COMPOSED), await seriesWith(sandbox)],
+    ['run--alpine', undefined, undefined],
+  );
+  assert.equal(await seriesWith(COMPOSED, COMPOSED), 'run--alpine');
+});

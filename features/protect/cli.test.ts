@@ -97,3 +97,47 @@ test('learning turns on the bridges of all hosts if a name is on one, and asks i
   );
   assert.deepEqual(turned().toSorted(), ['a', 'b']);
 });
+
+test('--auto, --trial and a file ask first, and --check needs no agent', async () => {
+  await using agent = await fakeAgent({ 'POST /v1/protection': CHANGE, ...NO_BRIDGES });
+  for (const flags of ['shop --auto', 'shop --trial', 'shop --after 1d --yes', 'shop --apply - --yes'])
+    assert.equal((await agent.weir(`protect ${flags}`)).code, 2, flags);
+  await agent.weir('protect --all --auto --after 2d --yes');
+  assert.deepEqual(changes(agent), [{ action: 'auto', all: true, seconds: 172_800 }]);
+  const check = (text: string) => runWeir(['protect', '--check', '-'], { readStdin: async () => text });
+  assert.equal(
+    (await check('containers: {db: {state: enforced, egress: [a.io:443]}}')).out,
+    'The file is valid.\n',
+  );
+  assert.match((await check('containers: {db: {state: on}}')).err, /^weir: stdin:1:.*is no state.*\n$/);
+});
+
+test('weir review takes a width and a group, as flags and as answers', async () => {
+  const time = new Date().toISOString();
+  const entry = {
+    kind: 'denied',
+    client: 'web',
+    port: '443/tcp',
+    firstSeen: time,
+    lastSeen: time,
+    allows: [RULE],
+  };
+  const more = {
+    widths: [{ name: 'pattern', allows: [{ ...RULE, entry: '*.a.io:443/tcp' }] }],
+    group: { id: 'g1', name: 'a.io' },
+  };
+  const entries = ['b', 'c'].map((id) => ({ ...entry, ...more, id, server: `${id}.a.io` }));
+  await using agent = await fakeAgent({
+    'GET /v1/review': { entries, unavailable: [] },
+    'POST /v1/review': CHANGE,
+  });
+  const { out, err } = await inTerminal(agent, 'review', 'p\ndg\n');
+  assert.match(out + err, /g1: stands for all 2 entries of web -> a\.io[^]*\[p\] \*\.a\.io:443/);
+  assert.equal((await agent.weir('review --deny b --width pattern')).code, 2);
+  await agent.weir('review --allow g1 --width pattern');
+  assert.deepEqual(changes(agent), [
+    { action: 'allow', width: 'pattern', ids: ['b'] },
+    { action: 'deny', ids: ['g1'] },
+    { action: 'allow', width: 'pattern', ids: ['g1'] },
+  ]);
+});

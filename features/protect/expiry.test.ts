@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { Listeners, silentLog, type TaskOptions } from '../../base/core/index.ts';
-import { expirySubsystem } from './feature.ts';
+import { expirySubsystem, stepsSubsystem } from './feature.ts';
 
 /** Opens the subsystem at the time 1,000. `steps` has what it does, with the deadlines that it gives the timer. */
 async function openExpiry(context: TestContext) {
@@ -49,4 +49,25 @@ test('a new end reaches the timer at once, and an agent that stops withdraws wha
   changeTo(5_000);
   await subsystem.close?.();
   assert.deepEqual(steps, ['wake', 5_000, 'stop', 'withdraw', Infinity]);
+});
+
+test('rules are migrated and steps are taken, but not while a change waits for its confirmation', async () => {
+  const [events, tasks] = [[] as string[], [] as TaskOptions[]];
+  const state: { rollbackTo?: number } = { rollbackTo: 1 };
+  const protector = {
+    needsMigration: true,
+    prepareMigration: async () => async () => {},
+    takeStep: async () => {},
+    schedule: { intervalMs: 500, check: (take: () => unknown) => take() },
+  };
+  const subsystem = await stepsSubsystem.open({
+    ...{ protector, policy: { state, onChange: new Listeners() } },
+    audited: (_: unknown, event: string) => events.push(event),
+    supervisor: { start: (task: TaskOptions) => tasks.push(task) },
+  } as never);
+  await subsystem.serve?.();
+  const run = () => tasks[0]!.run(new AbortController().signal, () => {});
+  assert.deepEqual([await run(), events.length], [undefined, 0]);
+  delete state.rollbackTo;
+  assert.deepEqual([await run(), events], [500, ['protect.migrate', 'protect.step']]);
 });

@@ -314,7 +314,9 @@ export class Protector {
       named.some((outer) => includes(outer, selector));
     const inherited = named.flatMap((selector) => {
       const scope = findScope(protection.scopes, selector);
-      return scope === undefined || isNamed(scope) ? [] : { ...scope, selector };
+      if (scope === undefined || isNamed(scope)) return [];
+      const { services: _services, ...own } = scope;
+      return { ...own, selector };
     });
     return {
       scopes: [...inherited, ...protection.scopes.filter(isNamed)],

@@ -93,3 +93,10 @@ test('a mistake is refused with its line and the right form', () => {
     assert.throws(() => readRulesFile(FILE.replace(from, to), 'rules.yaml'), message);
   assert.throws(() => readRulesFile('containers: {db: {egress: []}}', 'f'), /has no state/);
 });
+
+test('the file of one service has its state, and leaves the rest of its project', async () => {
+  const site = await enforcedSite();
+  const { file } = site.protector.export(['shop/db']);
+  assert.match(file, /db:\n +state: enforced\n +ingress:/);
+  assert.deepEqual((await apply(site, file)).removed, []);
+});

@@ -158,3 +158,13 @@ test('a Join that cannot be stored leaves the identity of the container as it wa
   await assert.rejects(host.endpoints.join({ ...ids, sandbox: '/ns/web' }), /disk full/);
   assert.deepEqual([host.datapath.owners.get('web'), [...host.identities.held.keys()]], [PLAIN, ['web']]);
 });
+
+test('a series becomes part of identities once a rule needs it', async () => {
+  const names = new Set<string>();
+  const host = await hostWith({ hasName: (name) => names.has(name) });
+  const labels = () => Array.from(host.datapath.owners.values(), (owner) => owner.labels);
+  await start(host, containerOf('busy_burnell', { series: 'run--alpine' }));
+  assert.deepEqual(labels(), [[APP]]);
+  await host.endpoints.updateNames([...names.add('weir:series')]);
+  assert.deepEqual(labels(), [['weir:series=run--alpine', APP]]);
+});

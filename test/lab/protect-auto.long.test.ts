@@ -146,7 +146,7 @@ test('the file of rules restores them, and an edit takes effect', async (host) =
   ];
   await host.weir('protect', '--all', '--off', '--yes');
   writeFileSync(file, text.replace('- backup.example', '- new.example'));
-  assert.match(await host.weir('protect', '--check', file), /^Valid/);
+  assert.match(await host.weir('protect', '--check', file), /is valid/);
   assert.match(await host.weir('protect', '--apply', file, '--yes'), /new\.example[^]*shop: enforce/);
   await use(host);
   await fetches(host, webOn('plain'), 'new.example');

@@ -154,8 +154,7 @@ async function useFile(io: Io, connect: () => Client, names: string[], options: 
   if (names.length > 0 || other !== undefined)
     throw usage(`a file names its containers itself, so it takes no ${other ? `--${other}` : 'names'}`);
   const { text, entries } = await checkedFile(io, options.apply ?? options.check!);
-  if (options.check !== undefined)
-    return show(io, options, { entries }, () => `Valid, with ${entries} entries.\n`);
+  if (options.check !== undefined) return show(io, options, { entries }, () => 'The file is valid.\n');
   await includeBridges(io, connect(), [], options);
   await change(io, connect(), { action: 'apply', file: text }, options);
 }
