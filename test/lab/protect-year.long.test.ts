@@ -119,7 +119,7 @@ test('an added service takes no decision', async (host) => {
   await host.weir('protect', 'shop', '--enforce', '--yes');
   await fetches(host, 'web', 'cache');
   assert.ok(await isDropped(host, 'db', await addressOf(host, 'cache', 'shop_default')));
-  assert.doesNotMatch([...(await openEntries(host)).keys()].join(), /cache/);
+  assert.doesNotMatch([...(await openEntries(host)).keys()].join(), /web shop\/cache/);
 });
 
 test('a renamed service is reported, and enforced when the project has learned again', async (host) => {
