@@ -28,7 +28,7 @@ export interface ConnectionEnds extends Named {
   peer: string;
   /** The peer, if it is a container. Hosts of an earlier release do not report it. */
   other?: Named;
-  /** If the peer is `world`: the private range of that client. Absent for the internet, and for a client that Docker hides. */
+  /** If the peer is `world`: the private range of that client. Absent for the internet. */
   lan?: string;
   /** Set if that container is on another host. */
   isAway?: true;

@@ -18,6 +18,7 @@ export {
   checkPolicyTexts,
   checkRestriction,
   DeclaredRules,
+  denialsOfText,
   doubtsAbout,
   guestRuleLabel,
   imageRuleLabels,
@@ -39,6 +40,7 @@ export {
   unwantedEntry,
 } from './declared/presets.ts';
 export {
+  ANY_NAME,
   ENTITIES,
   isPeerName,
   parseItem,
@@ -48,7 +50,7 @@ export {
   splitItem,
   STACK_LABEL,
 } from './declared/peer-text.ts';
-export { compacted, compile, withCidrs, withCluster, withoutRules, withRules } from './resolve/compile.ts';
+export { compacted, compile, withCidrs, withCluster, withoutRules, withRules, withSite } from './resolve/compile.ts';
 export type { CompiledPolicy } from './resolve/compiled-policy.ts';
 export { claimMode } from './resolve/authentication.ts';
 export { clusterDnsSelectors } from './resolve/cluster-dns.ts';
@@ -70,6 +72,7 @@ export {
   type Match,
   FRONTEND_PEERS,
   PEER_ANY,
+  PEER_BROADCAST,
   PEER_DNS,
   PEER_HIDDEN,
   PEER_OPEN,
@@ -154,7 +157,7 @@ export {
 export { firewallLabel, parseFirewallRule } from './declared/firewall-rule.ts';
 export { type ProtectEntry, protectEntryText, protectLines, type ProtectScope } from './protect-record.ts';
 export { isProtectRule, PROTECT_LABEL, protectRecord, withDeniedNames } from './protected-rules.ts';
-export { PING, withListedNames } from './declared/listed-names.ts';
+export { withListedNames } from './declared/listed-names.ts';
 export { isDeclared } from './declared/origin.ts';
 export { isPortName, sharesTcpPort } from './parse/ports.ts';
 export {
@@ -247,6 +250,8 @@ export {
 export { BODY_HEADER } from './requests/http.ts';
 export { findDenial, type LookupDenial } from './resolve/lookup-denial.ts';
 export { isServicePeer, servicePeer } from './resolve/service-peer.ts';
+export { ownEntitiesIn } from './own-entities.ts';
+export { internetHas, type Site, siteOf } from './resolve/internet.ts';
 export { PUBLIC_NAMES } from './resolve/dns-name.ts';
 export {
   isOnInternet,

@@ -6,7 +6,7 @@ import { type api, UserError } from '../../base/core/index.ts';
 import { namedBy } from '../../observe/index.ts';
 import { type Direction, parseItem, PROJECT_LABEL, splitItem, splitItems } from '../../policy/index.ts';
 import { exactPeer } from '../suggest/index.ts';
-import { ALL_LOOKUPS, isInternet, NOTHING, toItems } from './entries.ts';
+import { ANY_NAME, NOTHING, toItems } from './entries.ts';
 import type { PolicyView } from './policy-view.ts';
 import {
   findScope,
@@ -38,7 +38,7 @@ export function entryProblem(
   action: 'allow' | 'deny',
 ): { reason: string; hint: string } | undefined {
   const hint = 'write it as in api.example.com:443';
-  const plain = entry.replace(/ any-name$/, '');
+  const plain = entry.replace(ANY_NAME, '');
   try {
     toItems([entry], direction, action);
   } catch (error) {
@@ -53,7 +53,7 @@ export function entryProblem(
 /** Returns the containers that an entry's peer names; undefined if it names none by its name. */
 function containersNamed(entry: string, own: Known, known: readonly Known[]): Known[] | undefined {
   const { peer } = splitItem(entry);
-  if (isInternet(entry) || peer.includes('=') || parseItem(peer).endpoints === undefined) return undefined;
+  if (peer.includes('=') || parseItem(peer).endpoints === undefined) return undefined;
   const [name, project = own.selector[PROJECT_LABEL]] = peer.split('@');
   const inProject = known.filter(({ selector }) => selectorName(selector) === `${project}/${name}`);
   const found = inProject.length > 0 ? inProject : known.filter((each) => each.name === peer);
@@ -84,11 +84,7 @@ function linesFor(
       'add the entry there',
     );
   const others = containersNamed(entry, own, known);
-  // The addresses of the internet are of no use without their names.
-  if (others === undefined)
-    return [entry, ...(isInternet(entry) && direction === 'egress' ? [ALL_LOOKUPS] : [])].map((text) =>
-      allow(own, direction, text),
-    );
+  if (others === undefined) return [allow(own, direction, entry)];
   const withPeer = (peer: Known, of: Known): string =>
     exactPeer(namedBy(peer.name, peer.labels), namedBy(of.name, of.labels)) +
     entry.slice(splitItem(entry).peer.length);

@@ -1,6 +1,6 @@
 /** Chooses which of the learned lines `weir protect --enforce` adds to the lists that exist. */
 import { type Direction, splitItem } from '../../policy/index.ts';
-import { covers, INTERNET, isDnsEntry, isInternet, isWide, NOTHING } from './entries.ts';
+import { covers, HIDDEN, INTERNET, isDnsEntry, isInternet, isWide, NOTHING } from './entries.ts';
 import type { PolicyView } from './policy-view.ts';
 import {
   DIRECTIONS,
@@ -81,7 +81,7 @@ export function additions(
     // A scanner finds a published port within minutes, so learning again must not leave one open that was closed before.
     const wasClosed = wasEnforced || isOfEnforcedProject(selector);
     const isExposing = ({ entry }: Line): boolean =>
-      wasClosed && direction === 'ingress' && splitItem(entry).peer === 'world';
+      wasClosed && direction === 'ingress' && ['world', HIDDEN].includes(splitItem(entry).peer);
     const [exposing, others] = [seen.filter(isExposing), seen.filter((line) => !isExposing(line))];
     const [added, late] = [others.filter(isShown), others.filter((line) => !isShown(line))];
     result.notes.push(

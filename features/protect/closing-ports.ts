@@ -1,12 +1,13 @@
 /** Lists the published ports that enforcing closes, by the host's port numbers, which are those that the user knows. */
 import type { api } from '../../base/core/index.ts';
 import { parseItem, splitItem } from '../../policy/index.ts';
-import { hasPort, isPing, NOTHING } from './entries.ts';
+import { hasPort, HIDDEN, isPing, NOTHING } from './entries.ts';
 import { listedSelector } from './gaps.ts';
 import { portRanges } from './port-ranges.ts';
 import { findScope, includes, type Line, type Protection, selectorName } from './protection.ts';
 
 const EVERYBODY = ['world', 'all'];
+const HIDDEN_CLIENTS = 'localhost, but also every client of IPv6 if the container has none';
 
 /** Returns the peers outside of containers that these lines admit at a port. */
 function clientsAt(lines: readonly Line[], port: api.ContainerPort): string[] {
@@ -17,9 +18,13 @@ function clientsAt(lines: readonly Line[], port: api.ContainerPort): string[] {
   );
   const isOutside = (peer: string): boolean => {
     const { cidr, entity } = parseItem(peer);
-    return (cidr ?? entity) !== undefined;
+    return (cidr ?? entity) !== undefined && entity !== 'broadcast';
   };
   return [...new Set(peers)].filter(isOutside).toSorted();
+}
+
+function clientsText(clients: readonly string[]): string {
+  return clients.map((peer) => (peer === HIDDEN ? `${peer} (${HIDDEN_CLIENTS})` : peer)).join(', ');
 }
 
 /** Writes consecutive ports as a range, as in `21000-21010/tcp`. */
@@ -49,7 +54,7 @@ export function closingPorts(
     const byClients = Map.groupBy(container.ports, (port) => {
       const clients = clientsAt(lines, port);
       const isLocal = /^(127\.|::1$)/.test(port.address) && clients.includes('host');
-      return isLocal || clients.some((peer) => EVERYBODY.includes(peer)) ? 'all' : clients.join(', ');
+      return isLocal || clients.some((peer) => EVERYBODY.includes(peer)) ? 'all' : clientsText(clients);
     });
     byClients.delete('all');
     return Array.from(

@@ -36,10 +36,10 @@ test('a path allows any query, and a method alone any path', () => {
   assert.deepEqual(allowed(['20.0.0.1:80 GET'], ...requests), requests);
 });
 
-test('a name and a private address are not public, and internet has no IPv6', () => {
+test('a name and a private address are not public, and internet has no IPv6 while the site is not known', () => {
   const peers = ['20.0.0.1', '[2a00::1]', '10.0.0.1', 'a.test'];
   assert.deepEqual(
-    [peers.filter(isPublicPeer), peers.filter(isInInternet)],
+    [peers.filter(isPublicPeer), peers.filter((peer) => isInInternet(peer))],
     [peers.slice(0, 2), ['20.0.0.1']],
   );
 });

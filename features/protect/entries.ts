@@ -1,39 +1,31 @@
 /**
- * The entries in the lists of `weir protect`. They are those of the labels `weir.ingress` and `weir.egress`, and three more
- * that only a policy file can express: the peer `internet` for all public IPv4 addresses, `PEER/icmp` for ping, and
- * `ANY_NAME`. Containers are always written in their exact form, such as `db@shop`, so `internet` is never one.
+ * Tells the kinds of entries in the lists of `weir protect` apart, and turns them into the items of a rule. The entries are
+ * those of the labels `weir.ingress` and `weir.egress`, which policy/declared parses.
  */
 import {
-  addressFromNumber,
-  addressNumber,
-  type Cidr,
-  cidrContains,
-  cidrSize,
-  parseCidr,
-  prefixAround,
-  tryAddress,
-} from '../../base/core/index.ts';
-import {
-  type CidrRange,
+  ANY_NAME as ANY_NAME_WORD,
+  denialsOfText,
   type Direction,
   type EgressItem,
+  internetHas,
   isPeerName,
   isPublicAddress,
-  PING,
-  PRIVATE_RANGES,
   ruleOfTexts,
   selectsName,
+  type Site,
   splitItem,
 } from '../../policy/index.ts';
+import { tryAddress } from '../../base/core/index.ts';
 
 export const INTERNET = 'internet';
+export const HIDDEN = 'hidden';
 /** Allows the lookup of every name. A list with this entry has no DNS names, which would limit it to its own DNS servers. */
 export const ALL_LOOKUPS = 'world:53';
 /** Allows nothing, but records that a service is known. */
 export const NOTHING = 'none';
 
-/** After a DNS name and its port, this word turns off the check of the SNI or the HTTP host. */
-export const ANY_NAME = ' any-name';
+/** The end of an entry whose SNI or HTTP host is not checked. */
+export const ANY_NAME = ` ${ANY_NAME_WORD}`;
 
 export const isUnchecked = (entry: string): boolean => entry.endsWith(ANY_NAME);
 export const isPing = (entry: string): boolean => splitItem(entry).protocol === 'icmp';
@@ -70,22 +62,10 @@ export function isPublicPeer(peer: string): boolean {
   return address !== undefined && isPublicAddress(address);
 }
 
-/** Whether allowing `internet` allows a peer. */
-export const isInInternet = (peer: string): boolean => !peer.includes(':') && isPublicPeer(peer);
-
-function publicPart(cidr: string): CidrRange {
-  const inside = PRIVATE_RANGES.filter((each) => cidrContains(parseCidr(cidr), each));
-  return { cidr, except: inside.map(({ text }) => text) };
+/** Whether allowing `internet` allows a peer. Without `site`, that is only known for IPv4. */
+export function isInInternet(peer: string, site: Site = []): boolean {
+  return isPublicPeer(peer) && internetHas(peer.replace(/^\[(.*)\]$/, '$1'), site);
 }
-
-/**
- * The ranges of `internet`. Allowing it opens no IPv6: a site's own networks have public IPv6 addresses, and no host
- * knows all of them, such as those behind its router or a VPN.
- */
-const INTERNET_RANGES = {
-  allow: [publicPart('0.0.0.0/0')],
-  deny: ['0.0.0.0/0', '2000::/3'].map(publicPart),
-};
 
 /** Returns the items of a rule for these entries. Throws UserError POLICY_LABEL_INVALID. */
 export function toItems(
@@ -93,18 +73,10 @@ export function toItems(
   direction: Direction,
   action: 'allow' | 'deny',
 ): EgressItem[] {
-  const parse = (list: readonly string[]): EgressItem[] =>
-    list.length === 0
-      ? []
-      : (ruleOfTexts({}, { [direction]: list.join('\n').replaceAll(ANY_NAME, '') })[direction] ?? []);
-  const isSpecial = (entry: string): boolean => isPing(entry) || isInternet(entry);
-  const special = entries.filter(isSpecial).flatMap((entry) => {
-    const [item = {}, ...lookups] = parse([isPing(entry) ? splitItem(entry).peer : entry]);
-    const ranges = { [direction === 'egress' ? 'toCIDRSet' : 'fromCIDRSet']: INTERNET_RANGES[action] };
-    const withPeer = isInternet(entry) ? { ...ranges, ...(item.toPorts && { toPorts: item.toPorts }) } : item;
-    return [{ ...withPeer, ...(isPing(entry) && { icmps: [PING] }) }, ...lookups];
-  });
-  return [...parse(entries.filter((entry) => !isSpecial(entry))).map(withQueries), ...special];
+  if (entries.length === 0) return [];
+  const text = entries.join('\n');
+  if (action === 'deny') return denialsOfText(text, direction);
+  return (ruleOfTexts({}, { [direction]: text })[direction] ?? []).map(withQueries);
 }
 
 /** A path in an entry allows any query. In a policy file, the pattern has to include the query. */
@@ -117,17 +89,3 @@ function withQueries(item: EgressItem): EgressItem {
   return { ...item, toPorts: [{ ...portRule, rules: { http } }] };
 }
 
-/** Returns the entries of a label that mean the same as one entry. A label has no exceptions, so `internet` needs many. */
-export function toLabelEntries(entry: string): string[] {
-  if (!isInternet(entry)) return [entry];
-  return INTERNET_RANGES.allow
-    .flatMap(({ cidr, except = [] }) => subtract(parseCidr(cidr), except.map(parseCidr)))
-    .map(({ text }) => entry.replace(INTERNET, text));
-}
-
-function subtract(range: Cidr, holes: readonly Cidr[]): Cidr[] {
-  if (holes.some((hole) => cidrContains(hole, range))) return [];
-  if (!holes.some((hole) => cidrContains(range, hole))) return [range];
-  const middle = addressFromNumber(addressNumber(range.address) + cidrSize(range) / 2n);
-  return [range.address, middle].flatMap((start) => subtract(prefixAround(start, range.length + 1), holes));
-}

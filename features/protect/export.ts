@@ -2,7 +2,7 @@
 import type { api } from '../../base/core/index.ts';
 import { namedBy } from '../../observe/index.ts';
 import { DENY_KEY } from '../../policy/index.ts';
-import { isPing, isUnchecked, NOTHING, toLabelEntries } from './entries.ts';
+import { NOTHING } from './entries.ts';
 import {
   DIRECTIONS,
   findScope,
@@ -38,10 +38,9 @@ export function exportLabels({ scopes, lines }: Protection): Omit<api.Protection
 }
 
 /** Returns why the labels cannot have a line; undefined if they can. */
-function omission({ action, entry, until }: Line): string | undefined {
+function omission({ action, until }: Line): string | undefined {
   if (until !== undefined) return 'which is temporary';
-  if (action === 'extend') return 'which belongs to its own label or imported rule';
-  return isPing(entry) || isUnchecked(entry) ? 'which a label cannot express' : undefined;
+  return action === 'extend' ? 'which belongs to its own label or imported rule' : undefined;
 }
 
 function toLabels(lines: readonly Line[]): Record<string, string> {
@@ -53,7 +52,7 @@ function toLabels(lines: readonly Line[]): Record<string, string> {
       list.filter((line) => line.entry !== NOTHING && !omission(line)),
       'enforced',
     );
-    labels[`weir.${direction}`] = allowed.flatMap(toLabelEntries).join(', ') || NOTHING;
+    labels[`weir.${direction}`] = allowed.join(', ') || NOTHING;
     if (denied.length > 0) labels[DENY_KEY] = denied.join(', ');
   }
   return labels;

@@ -1,7 +1,7 @@
 /** Asks all hosts for their open entries and their containers. */
 import { type api, describeError, HostError } from '../../base/core/index.ts';
 import type { Questions } from '../../cluster/index.ts';
-import { isProtectRule, type Rule } from '../../policy/index.ts';
+import { isProtectRule, ownEntitiesIn, type Rule } from '../../policy/index.ts';
 import type { Member } from './protection.ts';
 import type { OpenEntry } from './review/open-entries.ts';
 
@@ -74,6 +74,7 @@ export function needsRelease(rule: Rule): boolean {
   const items = [...(rule.ingress ?? []), ...(rule.egress ?? [])];
   return (
     isProtectRule(rule) ||
+    ownEntitiesIn(rule).length > 0 ||
     items.some(({ toPorts = [] }) => toPorts.some(({ otherProtocols }) => otherProtocols))
   );
 }
@@ -83,7 +84,7 @@ export function requireRelease({ earlier }: Pick<Reports, 'earlier'>): void {
   if (earlier.length > 0)
     throw new HostError(
       'CLUSTER_UNREACHABLE',
-      `${earlier.join(', ')} cannot enforce this version's rules of weir protect, or rules with otherProtocols`,
+      `${earlier.join(', ')} cannot enforce this version's rules of weir protect, or rules with otherProtocols, internet, hidden or broadcast`,
       {
         hint: 'upgrade weir on all hosts first',
       },

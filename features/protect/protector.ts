@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type api, describeError, inTurns, isSameJson, Listeners } from '../../base/core/index.ts';
 import type { PolicyRepository } from '../../network/index.ts';
 import { namedBy } from '../../observe/index.ts';
-import { isProtectRule, protectEntryText, type Rule, withDeniedNames } from '../../policy/index.ts';
+import { isProtectRule, ownEntitiesIn, protectEntryText, type Rule, withDeniedNames } from '../../policy/index.ts';
 import type { Seen, Tolerance } from '../suggest/index.ts';
 import { Schedule } from './auto/schedule.ts';
 import { type DueWait, planSteps } from './auto/steps.ts';
@@ -102,7 +102,8 @@ export class Protector {
       const added = after.filter((rule) => needsRelease(rule) && !present.has(JSON.stringify(rule)));
       if (added.length === 0) return;
       const { earlier, unaware } = await this.#reports();
-      requireRelease({ earlier: added.some(({ protect }) => protect) ? earlier : unaware });
+      const needsFormat = added.some((rule) => rule.protect !== undefined || ownEntitiesIn(rule).length > 0);
+      requireRelease({ earlier: needsFormat ? earlier : unaware });
     });
     this.#hosts = new HostReports(sources.questions, () => this.report());
     this.schedule = new Schedule({

@@ -124,7 +124,7 @@ function limitsPublicRequests(item: string): boolean {
 /** Whether a valid entry allows every address, of one family or of both. */
 function allowsEveryAddress(item: string): boolean {
   const { entity, cidr = '' } = parsed(item);
-  return entity === 'world' || entity === 'all' || WHOLE_RANGES.includes(cidr);
+  return entity === 'world' || entity === 'internet' || entity === 'all' || WHOLE_RANGES.includes(cidr);
 }
 
 /** Whether the peer of a valid entry is written as `host`. */
@@ -268,7 +268,8 @@ export function allowsSsh(parts: Sources, egress: string, name: string): boolean
  * Returns whether an entry names a secret's destination. `*` does not count, so a secret adds its own destinations
  * beside it.
  */
-function namesSite({ toFQDNs = [], toPorts = [] }: EgressItem, { name, port }: SecretTarget): boolean {
+function namesSite({ toFQDNs = [], toPorts = [], icmps }: EgressItem, { name, port }: SecretTarget): boolean {
+  if (icmps !== undefined) return false;
   const secretPorts = [{ port: String(port), protocol: 'TCP' as const }];
   if (toPorts.length > 0 && !toPorts.some(({ ports }) => sharesTcpPort(ports, secretPorts))) return false;
   return toFQDNs

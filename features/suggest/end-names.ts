@@ -20,6 +20,8 @@ export function endNameSources({ datapath, connections }: NameSources): Connecti
     remote: (address) => datapath.overlay.list().get(address),
     isOwnAddress: (address) =>
       datapath.endpoints.hasAddress(address) || !datapath.enforcement.named.isExternal(address),
+    isLocalAddress: (address) =>
+      datapath.endpoints.hasAddress(address) || datapath.ipcache.sources.host.includes(address),
     nameOf: (address, container) =>
       datapath.enforcement.named.namesOf(address, container)[0] ??
       connections.resolved.namesOf(container, address)[0],

@@ -33,8 +33,10 @@ export interface EndNames {
   endpoints: () => readonly Endpoint[];
   /** Returns a container of another host. */
   remote: (address: string) => { name: string; labels: readonly string[] } | undefined;
-  /** Whether an address is that of a host or a container. A client of the world that has it is hidden behind it. */
+  /** Whether an address is that of a host or a container, or one that no machine of the LAN can have. */
   isOwnAddress?: (address: string) => boolean;
+  /** Whether an address is that of this host or of one of its containers. Docker hides clients behind these. */
+  isLocalAddress?: (address: string) => boolean;
   /** Returns a DNS name that the container with this ID has resolved to an address. */
   nameOf: (address: string, container: string) => string | undefined;
 }
@@ -103,7 +105,7 @@ function findNamedEnds(
     direction === 'egress'
       ? [event.sourceEndpoint, event.destination, event.destinationIdentity]
       : [event.destinationEndpoint, event.source, event.sourceIdentity];
-  const subject = names.endpoints().find(({ endpointId }) => endpointId === subjectEndpointId)?.owner;
+  const { owner: subject, isBridged } = names.endpoints().find(({ endpointId }) => endpointId === subjectEndpointId) ?? {};
   if (subject === undefined || subject.containerName === '') return undefined;
   const own = namedBy(subject.containerName, subject.labels);
   const container = seenContainer(names, event, direction === 'egress' ? 'destination' : 'source');
@@ -111,7 +113,7 @@ function findNamedEnds(
   const isAway = event.sourceEndpoint === 0 || event.destinationEndpoint === 0;
   if (container !== undefined) return { ...withPeer(own, container), ...(isAway && { isAway }) };
   if (isEndpointIdentity(identity)) return undefined; // the container has ended
-  if (direction === 'ingress') return { ...own, ...outsideClient(names, address, identity) };
+  if (direction === 'ingress') return { ...own, ...outsideClient(names, { address, identity }, isBridged === true) };
   return {
     ...own,
     ...outsidePeer(names, subject.containerId, { address, identity }),
@@ -146,6 +148,8 @@ export function endsOfRequest(
   return (['egress', 'ingress'] as const).flatMap((direction) => {
     const ends = findNamedEnds(names, event, direction);
     if (ends === undefined) return [];
+    // Only `world` can have rules on the requests of a hidden client.
+    if (ends.peer === 'hidden') return { ...ends, direction, peer: 'world' };
     const { request, serverName } = event;
     if (ends.resolved === undefined || request.kind !== 'http' || serverName !== undefined)
       return { ...ends, direction };
@@ -167,10 +171,11 @@ function endsBetween(client: Named, server: Named): (ConnectionEnds & Pick<SeenC
 /** Returns the peer for a client that is not a container. */
 function outsideClient(
   names: EndNames,
-  address: string,
-  identity: number,
+  { address, identity }: { address: string; identity: number },
+  isAtBridge: boolean,
 ): Pick<ConnectionEnds, 'peer' | 'lan'> {
   if (identity in HOSTS) return { peer: HOSTS[identity]! };
+  if (isAtBridge && identity === RESERVED.world && names.isLocalAddress?.(address) === true) return { peer: 'hidden' };
   const lan = privateRangeAround(address);
   return { peer: 'world', ...(lan !== undefined && names.isOwnAddress?.(address) === false && { lan }) };
 }

@@ -14,7 +14,7 @@ import type { ClusterHosts } from '../multi-host/index.ts';
 import type { LookedUp } from './looked-up.ts';
 
 export interface NameSources {
-  datapath: Pick<Datapath, 'conntrack' | 'endpoints' | 'enforcement' | 'object' | 'overlay'>;
+  datapath: Pick<Datapath, 'conntrack' | 'endpoints' | 'enforcement' | 'ipcache' | 'object' | 'overlay'>;
   learnedNames: Pick<LearnedNames, 'all'>;
   connections: Pick<ConnectionLog, 'resolved'>;
 }

@@ -30,6 +30,7 @@ import {
   FRONTEND_PEERS,
   isServicePeer,
   PEER_ANY,
+  PEER_BROADCAST,
   PEER_HIDDEN,
   PEER_NETWORK,
   PEER_OPEN,
@@ -52,6 +53,7 @@ const PEER_NAMES = new Map([
   [PEER_NETWORK, 'same-network'],
   [PEER_OPEN, 'any-on-bridges'],
   [PEER_HIDDEN, 'hidden-by-docker'],
+  [PEER_BROADCAST, 'broadcast'],
   [FRONTEND_PEERS.host, 'published-port'],
   [FRONTEND_PEERS.service, 'service-port'],
 ]);

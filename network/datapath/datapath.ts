@@ -36,6 +36,8 @@ import type { Attachment, EndpointSpec, Owner } from './endpoint/endpoint.ts';
 import { FloatingAddresses } from './floating/addresses.ts';
 import { Enforcement } from './policy/enforcement.ts';
 import { broadcastAddresses } from './network/broadcast-addresses.ts';
+import type { Site } from '../../policy/index.ts';
+import { hostSite } from './network/host-site.ts';
 import { HostTunnels } from './network/host-tunnels.ts';
 import { isForeign, withMeshRanges } from './network/mesh-ranges.ts';
 import { writeSubnetOptions } from './network/subnet-options.ts';
@@ -134,7 +136,7 @@ export class Datapath {
     const policyMap = (this.policyMap = new PolicyMap(maps, supervisor));
     const ipcache = (this.ipcache = new Ipcache(maps.ipcache));
     const cidrs = new CidrIdentities(ipcache.sources.policy, ipcache.namedIdentities);
-    const withHost = { ...context, hostAddresses: () => ipcache.sources.host };
+    const withHost = { ...context, hostAddresses: () => ipcache.sources.host, site: (): Site => this.enforcement.compiled.site };
     this.enforcement = new Enforcement({
       policyMap,
       ipcache,
@@ -496,8 +498,8 @@ export class Datapath {
   }
 
   #updateAddresses(): void {
-    const cluster = this.#options.clusterCidrs();
-    const external = this.#hostDevice.routesWithin(cluster.map(parseCidr));
+    const [cluster, routes] = [this.#options.clusterCidrs(), this.netlink.routes()];
+    const external = this.#hostDevice.routesWithin(cluster.map(parseCidr), routes);
     const addresses = this.netlink.addresses();
     this.object.maps.broadcast.replace(broadcastAddresses(addresses).map((address) => [address, 0]));
     this.ipcache.update({
@@ -506,6 +508,8 @@ export class Datapath {
       host: uniqueAddresses(this.floating.exclude(addresses)),
     });
     this.enforcement.named.updateSite();
+    const site = hostSite([...this.ipcache.sources.host, ...cluster], routes);
+    this.problems.attempt('leave the site out of the peer internet', () => this.enforcement.setSite(site));
   }
 }
 

@@ -213,10 +213,10 @@ function addressedPart(
   prefix: string,
   select: typeof serviceSelector,
 ): Part {
-  // The address of a hidden client is not its own, and no rule on addresses allows it.
-  if (peer.hidden)
+  // The address of a hidden client is not its own, and no rule on addresses allows it. `hidden` takes no requests.
+  if (peer.hidden && flow.request !== undefined)
     return { text: 'world', fields: { [`${prefix}Entities`]: ['world'] }, others: [OPENED_FOR_HIDDEN] };
-  const entity = hostEntity(peer);
+  const entity = peer.hidden ? 'hidden' : hostEntity(peer);
   if (entity !== undefined)
     return { text: entity, fields: { [`${prefix}Entities`]: [entity] }, others: openedEntity(entity) };
   if (isKnownContainer(peer)) return containerPart(flow, peer, prefix, select);

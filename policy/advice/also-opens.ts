@@ -67,6 +67,7 @@ export function openedContainers(selector: Record<string, string>, text: string 
 const ENTITIES = new Map([
   ['host', ['every address of the host']],
   ['remote-node', ['every other host of the cluster']],
+  ['hidden', ['every client that Docker hides, also those of IPv6 at a container without IPv6']],
   ['world', ['every outside address, also of the LAN']],
 ]);
 

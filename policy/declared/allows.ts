@@ -16,7 +16,7 @@ export const ALLOW_LABEL = 'weir:allow';
 /** An example of a connection that an item allows, in the form of a trace query. */
 export interface ItemExample {
   destination: { address: string } | { labels: string[] } | { endpoint: string };
-  port: { port: number; protocol: 'TCP' | 'UDP' | 'SCTP' };
+  port: { port: number; protocol: 'TCP' | 'UDP' | 'SCTP' | 'ICMP' | 'ICMPv6' };
   request?: { method: string; path: string };
 }
 
@@ -29,9 +29,13 @@ export function exampleOfItem(item: string): ItemExample {
   const request = http && exampleOfRequest(http);
   return {
     destination: exampleOfPeer(item, parsed),
-    port: { port: Number(first?.port) || Number(HTTPS.port), protocol },
+    port: parsed.icmps ? exampleOfPing(parsed) : { port: Number(first?.port) || Number(HTTPS.port), protocol },
     ...(request && { request }),
   };
+}
+
+function exampleOfPing({ cidr = '' }: PeerItem): ItemExample['port'] {
+  return cidr.includes(':') ? { port: 128, protocol: 'ICMPv6' } : { port: 8, protocol: 'ICMP' };
 }
 
 function exampleOfPeer(item: string, { name, cidr, entity }: PeerItem): ItemExample['destination'] {

@@ -14,6 +14,7 @@
  */
 import { describeError, UserError } from '../../base/core/index.ts';
 import { NETWORK_LABEL, parseLabel } from '../../base/identity/index.ts';
+import { entityRefusal } from '../own-entities.ts';
 import { RequestWarnings } from '../report/request-warnings.ts';
 import { compile } from '../resolve/compile.ts';
 import type { Direction } from '../resolve/entry.ts';
@@ -40,7 +41,7 @@ import { doubtAbout, explain, rejectMistake } from './peer-mistakes.ts';
 import { parseItem, type PeerItem, STACK_LABEL, withBothMeanings } from './peer-text.ts';
 import { isPreset, parsePresetCall, Presets, presetsIn } from './presets.ts';
 import { splitItems } from './request-text.ts';
-import { containerItems, egressItem, ingressItem } from './rule-items.ts';
+import { checkedEgressItems, containerItems, egressItem, egressItems, ingressItem } from './rule-items.ts';
 import {
   ENDED_LABEL,
   ENDED_RULE,
@@ -51,7 +52,6 @@ import {
   parseExemptNames,
 } from './sandbox-labels.ts';
 import { SECRET_LABEL } from './secret-label.ts';
-import { withListedNames } from './listed-names.ts';
 
 /** Keys of the labels and of the network options. */
 export const POLICY_KEYS = { ingress: 'weir.ingress', egress: 'weir.egress' } as const;
@@ -190,7 +190,7 @@ export function doubtsAbout(labels: Readonly<Record<string, string>>): string[] 
     );
   });
   const names = itemsOrNone(labels[POLICY_KEYS.egress] ?? 'world', 'egress').flatMap(({ name, entity }) => {
-    if (entity === 'world' || entity === 'all') return '*';
+    if (entity === 'world' || entity === 'internet' || entity === 'all') return '*';
     return name === undefined ? [] : selectorName(name);
   });
   const denied = labels[DENY_KEY] ?? '';
@@ -388,7 +388,7 @@ function declaredRule(declaration: Declaration, checksServerNames: boolean): Rul
   const isOfImage = isOfGuest || label === IMAGE_LABELS[direction];
   const items = isOfImage && isTooLarge(listed) ? NONE : listed;
   const egress = (list: readonly PeerItem[]): EgressItem[] => {
-    const checked = checksServerNames ? withListedNames(egressItems(list)) : undefined;
+    const checked = checksServerNames ? checkedEgressItems(list) : undefined;
     // If the checks make an image's list too large, omit them: the image could have had no list at all.
     return checked === undefined || (isOfImage && isTooLargeWhenSplit(checked)) ? egressItems(list) : checked;
   };
@@ -413,23 +413,6 @@ function originLabel(origin: string, text: string): string {
   return `${ORIGIN}=${origin}=${/[\r\n]/.test(text) ? splitItems(text).join(', ') : text}`;
 }
 
-/**
- * Returns items for the DNS queries that a list needs: those for its DNS names, and all queries if it contains `world`, or
- * `all` with a port.
- */
-function queryItems(items: readonly PeerItem[]): EgressItem[] {
-  const dns = items.flatMap(({ name }) => name ?? []);
-  const ports = (['UDP', 'TCP'] as const).map((protocol) => ({ port: '53', protocol }));
-  const isWorld = items.some(
-    ({ entity, toPorts }) => entity === 'world' || (entity === 'all' && toPorts !== undefined),
-  );
-  const queries: EgressItem[] = [];
-  if (dns.length > 0) queries.push({ toPorts: [{ ports, rules: { dns } }] });
-  // The DNS server can be this host, so the world alone is not enough.
-  if (isWorld) queries.push({ toEntities: ['world', 'host'], toPorts: [{ ports }] });
-  return queries;
-}
-
 /** Returns a rule for the containers with these labels. Throws UserError POLICY_LABEL_INVALID. */
 export function ruleOfTexts(matchLabels: Record<string, string>, { ingress, egress }: PolicyTexts): Rule {
   return {
@@ -437,6 +420,11 @@ export function ruleOfTexts(matchLabels: Record<string, string>, { ingress, egre
     ...(ingress !== undefined && { ingress: parseItems(ingress, 'label', 'ingress').map(ingressItem) }),
     ...(egress !== undefined && { egress: egressItems(parseItems(egress, 'label', 'egress')) }),
   };
+}
+
+/** Returns the items that deny the entries of a list. Unlike those of `ruleOfTexts`, they say nothing on DNS queries. */
+export function denialsOfText(text: string, direction: Direction): EgressItem[] {
+  return parseItems(text, 'label', direction).map(direction === 'egress' ? egressItem : ingressItem);
 }
 
 /**
@@ -449,16 +437,12 @@ export function ingressOfText(text: string, where: string, check: (item: PeerIte
     rejectMistake(item);
     const [, set, ports] = /^@([a-z\d][\w.-]{0,62})([:/\s].*)?$/i.exec(item) ?? [];
     // `world` is only a stand-in for the set, so that the ordinary parser reads the ports.
-    const { toPorts } = set === undefined ? {} : parseItem(`world${ports ?? ''}`);
+    const { entity: _, ...ofPorts }: PeerItem = set === undefined ? {} : parseItem(`world${ports ?? ''}`);
     const items =
-      set === undefined ? [parseEntry(item, 'ingress')].flat() : [{ set, ...(toPorts && { toPorts }) }];
+      set === undefined ? [parseEntry(item, 'ingress')].flat() : [{ set, ...ofPorts }];
     items.forEach(check);
     return items;
   }).map(ingressItem);
-}
-
-function egressItems(items: readonly PeerItem[]): EgressItem[] {
-  return [...items.map(egressItem), ...queryItems(items)];
 }
 
 function itemsOrNone(text: string, direction: Direction, scope?: Scope): PeerItem[] {
@@ -484,6 +468,8 @@ function parseEntry(
   if (text === LEARN_ITEM && direction === 'egress') return NONE;
   if (text === '') throw invalidItem('is empty', 'write PEER:PORT, or none to deny everything');
   const item = parseItem(text, stack);
+  const refusal = entityRefusal(item.entity, direction, item);
+  if (refusal !== undefined) throw invalidItem(...refusal);
   if (item.name === undefined || direction === 'egress') return item;
   throw invalidItem(
     'a DNS name is possible in weir.egress only',

@@ -8,6 +8,7 @@
  * proxy therefore denies the name itself. Only on the other ports does the datapath deny its addresses. A leading dot,
  * as in `.example.com`, stands for that name and all names below it.
  */
+import { entityRefusal } from '../own-entities.ts';
 import { type LabelKey, UserError } from '../../base/core/index.ts';
 import { HTTP, HTTPS, sharesTcpPort, withoutPort } from '../parse/ports.ts';
 import { hasRequest } from '../requests/denials.ts';
@@ -172,12 +173,20 @@ function parseDenial(text: string, stack?: string): Denial {
   if (/^[-\w]+\.weir(:\S+)?$/.test(text)) return serviceDenial(text);
   rejectMistake(text);
   const { name, ...item } = withBothMeanings(parseItem(text, stack));
+  requireDeniable(name !== undefined, item);
   const [portRule] = item.toPorts ?? [];
   if (name === undefined && portRule?.rules) return hostRequestDenial(text, item.entity, portRule);
   const mistake = ruleMistake(text);
   if (mistake !== undefined) throw invalidItem(mistake.message, mistake.hint);
   if (name === undefined) return { egressDeny: [egressItem(item), ...frontendItems(text, item)] };
   return portRule?.rules ? requestDenial(text, name, portRule) : nameDenial(text, name, item.toPorts);
+}
+
+function requireDeniable(isName: boolean, item: PeerItem): void {
+  const refusal = entityRefusal(item.entity, 'egress', item);
+  if (refusal !== undefined) throw invalidItem(...refusal);
+  if (item.isUnchecked) throw invalidItem('any-name cannot be denied', 'write the name and its port alone');
+  if (isName && item.icmps) throw invalidItem('a ping has no name in it', 'write an address, or the name alone');
 }
 
 /** Denies only the service of an entry such as `git.weir:2222`, and no container. */
@@ -189,7 +198,7 @@ function serviceDenial(text: string): Denial {
 /** Returns the item that extends a denial to the ports which weir forwards, by the address and port that the client uses. */
 function frontendItems(text: string, item: PeerItem): EgressItem[] {
   const [frontends, { toPorts }] = [deniedFrontends(text, item), item];
-  return frontends === undefined ? [] : [{ toFrontends: [frontends], ...(toPorts && { toPorts }) }];
+  return frontends === undefined || item.icmps !== undefined ? [] : [{ toFrontends: [frontends], ...(toPorts && { toPorts }) }];
 }
 
 /**

@@ -4,6 +4,7 @@
  * with the host's name, by which the next `weir firewall set` replaces it and `weir policy import` keeps it.
  */
 import { NAME_LABEL } from '../../base/identity/index.ts';
+import { firewallRefusal } from '../own-entities.ts';
 import type { Rule } from '../rule.ts';
 import { ingressOfText } from './declared-rules.ts';
 import { invalidItem } from './invalid-item.ts';
@@ -38,7 +39,9 @@ export function parseFirewallRule(
   };
 }
 
-function requireConnections({ toPorts }: PeerItem): void {
+function requireConnections({ entity, toPorts }: PeerItem): void {
+  const refusal = firewallRefusal(entity);
+  if (refusal !== undefined) throw invalidItem(...refusal);
   if (toPorts?.some(({ rules }) => rules !== undefined) === true)
     throw invalidItem('the host firewall has no rules on requests', 'write PEER:PORT alone');
 }

@@ -19,6 +19,9 @@ const MAX_ENTRIES = 256;
  */
 const MAX_SPLIT_ENTRIES = 2560;
 
+/** `internet` has a range for each address family, and may contain all other ranges of its list. */
+const INTERNET_PEERS = 2;
+
 /** Whether the items of a list need too many entries after `withListedNames`. */
 export function isTooLargeWhenSplit(items: readonly EgressItem[]): boolean {
   return items.reduce((sum, item) => sum + itemPortSets(item).length, 0) > MAX_SPLIT_ENTRIES;
@@ -28,11 +31,12 @@ export function isTooLargeWhenSplit(items: readonly EgressItem[]): boolean {
 export function isTooLarge(items: readonly PeerItem[]): boolean {
   if (items.length > MAX_ENTRIES) return true;
   const ranges = items.flatMap(({ cidr }) => (cidr === undefined ? [] : parseCidr(cidr)));
-  const entries = items.map(({ cidr, toPorts = [] }) => {
+  const entries = items.map(({ cidr, entity, toPorts = [], icmps = [] }) => {
     const outer = cidr === undefined ? undefined : parseCidr(cidr);
     // The ports of a range need entries again for each range inside it.
-    const peers = outer === undefined ? 1 : ranges.filter((range) => cidrContains(outer, range)).length;
-    return peers * Math.max(1, itemPortSets({ toPorts }).length);
+    const inside = outer === undefined ? 1 : ranges.filter((range) => cidrContains(outer, range)).length;
+    const peers = entity === 'internet' ? INTERNET_PEERS + ranges.length : inside;
+    return peers * Math.max(1, itemPortSets({ toPorts, icmps }).length);
   });
   return entries.reduce((sum, count) => sum + count, 0) > MAX_ENTRIES;
 }

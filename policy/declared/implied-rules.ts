@@ -54,8 +54,8 @@ export function rulesOfUnwanted(
 }
 
 /** Whether a user's own item overrides an unwanted entry: it has the same DNS name, and their paths may overlap. */
-function overridesUnwanted({ name, toPorts = [] }: PeerItem, site: DeniedName | undefined): boolean {
-  if (site === undefined || name?.matchName !== site.name) return false;
+function overridesUnwanted({ name, toPorts = [], icmps }: PeerItem, site: DeniedName | undefined): boolean {
+  if (site === undefined || icmps !== undefined || name?.matchName !== site.name) return false;
   const path = toPorts[0]?.rules?.http?.[0]?.path;
   return path === undefined || site.path === undefined || mayShareAPath(path, site.path);
 }

@@ -47,7 +47,7 @@ export function withListedNames(items: readonly EgressItem[]): EgressItem[] {
 
 /** Whether an item needs a check of names: it allows DNS names on one of these ports, and has no L7 rules of its own. */
 function isChecked(item: EgressItem, ports: readonly PortSpec[]): boolean {
-  const isPlain = (item.toPorts ?? []).every(({ rules }) => rules === undefined);
+  const isPlain = item.icmps === undefined && (item.toPorts ?? []).every(({ rules }) => rules === undefined);
   return item.toFQDNs !== undefined && isPlain && sharesTcpPort(itemPorts(item), ports);
 }
 

@@ -22,7 +22,7 @@ const DEFAULT_PORTS = new Map([
 const KEYWORDS = [...ENTITIES.filter((name) => name !== 'none'), 'host.docker.internal'];
 /** Matches words that look like keywords, and are seldom the names of containers. */
 const LIKE_KEYWORD =
-  /^(any(where)?|internet|external|localhost|dns|tcp|udp|icmp|true|false|allow|deny|world-ipv[46]|remote_?node)$/i;
+  /^(any(where)?|external|localhost|dns|tcp|udp|icmp|true|false|allow|deny|world-ipv[46]|remote_?node)$/i;
 
 /** Returns an item without its port and protocol. */
 function itemPeer(item: string): string {
@@ -93,6 +93,7 @@ const CAUSES: readonly [item: RegExp, problem: string, hint: string][] = [
     'has a request without a port',
     'write PEER:PORT before it, as in web:80 GET /public/.*',
   ],
+  [/^[^\s:]+\s+any-name$/, 'has any-name without a port', 'write it as in example.com:443 any-name'],
   [/^\*@/, '"*" is not a container', 'write weir:cluster=NAME for all containers of a cluster'],
   [
     /^\*(:\d+)?$/,

@@ -1,16 +1,18 @@
 /**
  * Parses one item of the labels `weir.ingress` and `weir.egress`, whose values are lists of what a container may accept
- * or reach. An item has the form `PEER[:PORT[-PORT]][/PROTOCOL] [REQUEST]`. Examples are `db:5432`, `role=web`,
+ * or reach. An item has the form `PEER[:PORT[-PORT]][/PROTOCOL] [REQUEST | any-name]`, or `PEER/icmp`. Examples are `db:5432`, `role=web`,
  * `10.0.0.0/8:53/udp` and `api.example.com:443 GET /v1/.*`. The kind of peer follows from its form (`parsePeer`), and
  * request-text.ts parses the request.
  */
 import { asciiName, parseCidr } from '../../base/core/index.ts';
 import { CLUSTER_LABEL, NAME_LABEL, NETWORK_LABEL, parseLabel } from '../../base/identity/index.ts';
+import { OWN_ENTITIES } from '../own-entities.ts';
 import { canonicalName } from '../parse/names.ts';
 import { HTTPS, sharesTcpPort } from '../parse/ports.ts';
 import { PUBLIC_NAMES } from '../resolve/dns-name.ts';
-import type { Entity, LabelSelector, NameSelector, PortRule, PortSpec, Protocol } from '../rule.ts';
+import type { Entity, IcmpRule, LabelSelector, NameSelector, PortRule, PortSpec, Protocol } from '../rule.ts';
 import { invalidItem } from './invalid-item.ts';
+import { PING } from './listed-names.ts';
 import { parseRequest, splitRequest } from './request-text.ts';
 
 const EVERY_CLUSTER = '*';
@@ -33,11 +35,17 @@ export interface PeerItem {
   entity?: Entity;
   name?: NameSelector;
   toPorts?: PortRule[];
+  /** Set in place of `toPorts` for `PEER/icmp`. An item with neither is for all ports and protocols. */
+  icmps?: IcmpRule[];
+  /** Set by `any-name`: the proxy does not check the SNI or the HTTP host at the addresses of `name`. */
+  isUnchecked?: true;
   /** The preset that the item comes from, such as `@npm`. */
   preset?: string;
 }
 
-export const ENTITIES: readonly Entity[] = ['world', 'host', 'remote-node', 'cluster', 'all', 'none'];
+export const ENTITIES: readonly Entity[] = ['world', ...OWN_ENTITIES, 'host', 'remote-node', 'cluster', 'all', 'none'];
+/** After a DNS name and its port, this word turns off the check of the SNI or the HTTP host. */
+export const ANY_NAME = 'any-name';
 const PROTOCOLS: readonly Protocol[] = ['TCP', 'UDP', 'SCTP'];
 /** The protocols that a port has if the item names none. */
 const BOTH: readonly Protocol[] = ['TCP', 'UDP'];
@@ -66,6 +74,7 @@ export const STACK_LABEL = 'container:com.docker.stack.namespace';
 export function parseItem(text: string, stack?: string): PeerItem {
   const [peerText, request] = splitRequest(text);
   if (request === '') return parsePeerAndPorts(text, stack);
+  if (request === ANY_NAME) return unchecked(parsePeerAndPorts(peerText, stack));
   const rules = parseRequest(request);
   const peer = parsePeerAndPorts(peerText, stack);
   const ports = peer.toPorts?.[0]?.ports.filter(({ protocol }) => protocol === 'TCP') ?? [];
@@ -79,6 +88,12 @@ export function parseItem(text: string, stack?: string): PeerItem {
     ...peer,
     toPorts: [{ ports, rules: peer.name?.matchPattern === PUBLIC_NAMES ? readingOnly(rules) : rules }],
   };
+}
+
+function unchecked(item: PeerItem): PeerItem {
+  if (item.name === undefined)
+    throw invalidItem(`only a DNS name can have ${ANY_NAME}`, 'write the peer and its port alone');
+  return { ...item, isUnchecked: true };
 }
 
 /**
@@ -116,11 +131,13 @@ function splitPeer(text: string): WrittenPeer {
 function parsePeerAndPorts(text: string, stack?: string): PeerItem {
   const { peer: peerText, port: portText, protocol: protocolText } = splitPeer(text);
   if (peerText === '') throw invalidItem('the peer is missing', 'write PEER:PORT, as in web:8080');
-  const ports = parsePorts(portText, protocolText);
+  const isPing = protocolText?.toLowerCase() === 'icmp';
+  if (isPing && portText !== undefined) throw invalidItem('ICMP has no ports', `write ${peerText}/icmp`);
+  const ports = isPing ? undefined : parsePorts(portText, protocolText);
   const peer = parsePeer(peerText === 'host.docker.internal' ? 'host' : peerText, stack);
-  if (peer.entity === 'none' && ports !== undefined)
+  if (peer.entity === 'none' && (isPing || ports !== undefined))
     throw invalidItem('"none" has no ports', 'write none alone, or another peer');
-  return { ...peer, ...(ports !== undefined && { toPorts: [{ ports }] }) };
+  return { ...peer, ...(ports !== undefined && { toPorts: [{ ports }] }), ...(isPing && { icmps: [PING] }) };
 }
 
 /** Returns an item that selects both meanings of `NAME@WORD`: a Compose project and a cluster. */
@@ -171,7 +188,7 @@ function parsePeer(text: string, stack?: string): PeerItem {
   }
   throw invalidItem(
     `${JSON.stringify(text)} is not a peer`,
-    'write a service, a container, a DNS name, key=value, an address, or world, host, cluster, all, none',
+    'write a service, a container, a DNS name, key=value, an address, or internet, world, host, cluster, all, none',
   );
 }
 
@@ -273,7 +290,7 @@ function parseRange(text: string): Pick<PortSpec, 'port' | 'endPort'> {
 function parseProtocol(text: string): Protocol {
   const protocol = PROTOCOLS.find((each) => each === text.toUpperCase());
   if (protocol !== undefined) return protocol;
-  throw invalidItem(`${JSON.stringify(text)} is not a protocol`, `use ${PROTOCOLS.join(', ').toLowerCase()}`);
+  throw invalidItem(`${JSON.stringify(text)} is not a protocol`, `use ${PROTOCOLS.join(', ').toLowerCase()}, icmp`);
 }
 
 /** Limits a selector to a cluster, or extends it to all with `*`. */

@@ -5,19 +5,21 @@
  */
 import { NAME_LABEL } from '../../base/identity/index.ts';
 import type { EgressItem, IngressItem } from '../rule.ts';
+import { withListedNames } from './listed-names.ts';
 import type { PeerItem } from './peer-text.ts';
 
-export function ingressItem({ endpoints, cidr, set, entity, toPorts }: PeerItem): IngressItem {
+export function ingressItem({ endpoints, cidr, set, entity, toPorts, icmps }: PeerItem): IngressItem {
   return {
     ...(endpoints && { fromEndpoints: endpoints }),
     ...(cidr !== undefined && { fromCIDR: [cidr] }),
     ...(set !== undefined && { fromSets: [set] }),
     ...(entity && { fromEntities: [entity] }),
     ...(toPorts && { toPorts }),
+    ...(icmps && { icmps }),
   };
 }
 
-export function egressItem({ endpoints, cidr, entity, name, toPorts, preset }: PeerItem): EgressItem {
+export function egressItem({ endpoints, cidr, entity, name, toPorts, icmps, preset }: PeerItem): EgressItem {
   return {
     ...(preset !== undefined && { preset }),
     ...(endpoints && { toEndpoints: endpoints }),
@@ -25,6 +27,7 @@ export function egressItem({ endpoints, cidr, entity, name, toPorts, preset }: P
     ...(entity && { toEntities: [entity] }),
     ...(name && { toFQDNs: [name] }),
     ...(toPorts && { toPorts }),
+    ...(icmps && { icmps }),
   };
 }
 
@@ -39,3 +42,35 @@ export function containerItems(items: readonly PeerItem[]): PeerItem[] {
       : { ...ports, endpoints: [{ matchLabels: { [NAME_LABEL]: name.matchName } }] },
   );
 }
+
+/** Returns the items of an egress list, followed by those for its DNS queries. */
+export function egressItems(items: readonly PeerItem[]): EgressItem[] {
+  return [...items.map(egressItem), ...queryItems(items)];
+}
+
+/** Like `egressItems`, but with the checks of SNI and `Host` for each DNS name that lacks `any-name`. */
+export function checkedEgressItems(items: readonly PeerItem[]): EgressItem[] {
+  const { checked = [], unchecked = [] } = Object.groupBy(items, ({ isUnchecked }) =>
+    isUnchecked ? 'unchecked' : 'checked',
+  );
+  return [...withListedNames([...checked.map(egressItem), ...queryItems(items)]), ...unchecked.map(egressItem)];
+}
+
+/**
+ * Returns items for the DNS queries that a list needs: those for its DNS names, and all queries if it contains `world`,
+ * `internet`, or `all` with a port.
+ */
+function queryItems(items: readonly PeerItem[]): EgressItem[] {
+  const dns = items.flatMap(({ name }) => name ?? []);
+  const ports = (['UDP', 'TCP'] as const).map((protocol) => ({ port: '53', protocol }));
+  const isWorld = items.some(
+    ({ entity, toPorts, icmps }) =>
+ entity === 'world' || entity === 'internet' || (entity === 'all' && (toPorts ?? icmps) !== undefined),
+  );
+  const queries: EgressItem[] = [];
+  if (dns.length > 0) queries.push({ toPorts: [{ ports, rules: { dns } }] });
+  // The DNS server can be this host, so the world alone is not enough.
+  if (isWorld) queries.push({ toEntities: ['world', 'host'], toPorts: [{ ports }] });
+  return queries;
+}
+

@@ -3,6 +3,7 @@
  * `egressDeny`. An item names one kind of peer, and ports or ICMP types, as in `{fromEntities: [world], toPorts: […]}`.
  * The format is Cilium's. What weir cannot enforce is refused with a hint.
  */
+import { entityRefusal } from '../own-entities.ts';
 import { NETWORK_LABEL } from '../../base/identity/index.ts';
 import { nearestName, suggest } from '../nearest-name.ts';
 import { DNS_NAMES, DNS_NAMESPACES, isClusterDns } from '../resolve/cluster-dns.ts';
@@ -88,7 +89,7 @@ export function parseIngress(
     ...(parts.fromEntities && { fromEntities: parts.fromEntities.list().map(parseEntity) }),
     ...portsAndTypes(parts, { direction: 'ingress', port }),
   };
-  return withMode(item, parts.authentication);
+  return withCheckedEntities(withMode(item, parts.authentication), 'ingress', field);
 }
 
 export function parseEgress(
@@ -112,7 +113,19 @@ export function parseEgress(
       names: toFQDNs?.map(selectorName),
     }),
   };
-  return withMode(item, parts.authentication);
+  return withCheckedEntities(withMode(item, parts.authentication), 'egress', field);
+}
+
+function withCheckedEntities<Item extends IngressItem & EgressItem>(
+  item: Item,
+  direction: 'ingress' | 'egress',
+  field: Field,
+): Item {
+  for (const entity of item.fromEntities ?? item.toEntities ?? []) {
+    const refusal = entityRefusal(entity, direction, item);
+    if (refusal !== undefined) field.fail(...refusal);
+  }
+  return item;
 }
 
 /**

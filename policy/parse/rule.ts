@@ -3,6 +3,7 @@
  * (`nodeSelector`), and lists the traffic that it allows or denies for them. The parser refuses what would have no
  * effect or cannot be enforced. item.ts parses the elements of its `ingress` and `egress` lists.
  */
+import { firewallRefusal } from '../own-entities.ts';
 import { UserError } from '../../base/core/index.ts';
 import {
   canonicalLabels,
@@ -225,6 +226,10 @@ export function checkHostRule(field: Field): void {
     const name = key.toLowerCase();
     const reason = REFUSED.get(name);
     if (reason !== undefined) value.fail(`cannot be combined with nodeSelector: ${reason}`, FOR_CONTAINERS);
+    for (const each of name === 'fromentities' ? value.listOrEmpty() : []) {
+      const refusal = firewallRefusal(each.text());
+      if (refusal !== undefined) each.fail(...refusal);
+    }
     if (NESTING.includes(name)) for (const each of value.listOrEmpty()) checkHostRule(each);
   }
 }

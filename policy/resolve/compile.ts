@@ -11,11 +11,14 @@ import {
   type Direction,
   FRONTEND_PEERS,
   PEER_ANY,
+  PEER_BROADCAST,
   PEER_DNS,
+  PEER_HIDDEN,
   PEER_WORLD,
   type PortSet,
   type Verdict,
 } from './entry.ts';
+import { internetRanges, type Site } from './internet.ts';
 import { EVERY_PORT, itemPortSets, portSetsOfRule } from './item-ports.ts';
 import { NameSelectors } from './name-selectors.ts';
 import { nestedRanges } from './nested-ranges.ts';
@@ -31,17 +34,22 @@ import type {
   NameSelector,
   Rule,
 } from '../rule.ts';
+import { ownEntitiesIn } from '../own-entities.ts';
 import { secretNames } from '../secret-target.ts';
 import { hasRequestRules, splitPortRule, type PortPart } from '../requests/port-rule.ts';
 import { subjectSelector, Selector, type SelectorScope } from './selector.ts';
 import { servicePeer } from './service-peer.ts';
 
-export function compile(rules: readonly Rule[], cluster?: string): CompiledPolicy {
-  const compiled = rules.map((rule, at) => compileRule(rule, at + 1, cluster));
+export function compile(rules: readonly Rule[], cluster?: string, site: Site = []): CompiledPolicy {
+  return policyOf(rules.map((rule, at) => compileRule(rule, at + 1, cluster, site)), cluster, site);
+}
+
+function policyOf(compiled: CompiledRule[], cluster: string | undefined, site: Site): CompiledPolicy {
   const cidrs = usedCidrs(compiled);
   return {
     rules: compiled,
     cluster,
+    site,
     cidrs,
     nested: nestedRanges(cidrs.map(parseCidr)),
     names: new NameSelectors(usedNames(compiled)),
@@ -69,7 +77,7 @@ export function withRules(policy: CompiledPolicy, added: readonly Rule[]): Compi
     const { isRetired: _, ...active } = rule;
     return active;
   });
-  const fresh = [...missing].map((rule, at) => compileRule(rule, before.length + at + 1, policy.cluster));
+  const fresh = [...missing].map((rule, at) => compileRule(rule, before.length + at + 1, policy.cluster, policy.site));
   const names = new NameSelectors([...policy.names, ...usedNames(fresh)]);
   const rules = before.concat(fresh);
   RuleIndex.share(policy.rules, rules);
@@ -91,8 +99,17 @@ export function withoutRules(policy: CompiledPolicy, isUsed: (rule: Rule) => boo
 /** Returns the policy for another name of this cluster. The numbers of the rules stay. */
 export function withCluster(policy: CompiledPolicy, cluster: string | undefined): CompiledPolicy {
   if (policy.cluster === cluster) return policy;
-  const rules = policy.rules.map((each) => ({ ...each, ...compileRule(each.rule, each.number, cluster) }));
+  const rules = policy.rules.map((each) => ({ ...each, ...compileRule(each.rule, each.number, cluster, policy.site) }));
   return { ...policy, cluster, rules };
+}
+
+/** Returns the policy for other prefixes of the site. The numbers of the rules stay, and `rules` too if none has `internet`. */
+export function withSite(policy: CompiledPolicy, site: Site): CompiledPolicy {
+  if (policy.site.join() === site.join()) return policy;
+  if (policy.rules.every((each) => each.site === undefined)) return { ...policy, site };
+  const { cluster } = policy;
+  const rules = policy.rules.map((each) => ({ ...each, ...compileRule(each.rule, each.number, cluster, site) }));
+  return policyOf(rules, cluster, site);
 }
 
 /** Removes the retired rules and renumbers the rest, once retired rules and their CIDRs together exceed `most`. */
@@ -102,6 +119,7 @@ export function compacted(policy: CompiledPolicy, most: number): CompiledPolicy 
   return compile(
     policy.rules.flatMap(({ rule, isRetired }) => (isRetired ? [] : rule)),
     policy.cluster,
+    policy.site,
   );
 }
 
@@ -114,17 +132,22 @@ export function enforces(rule: Rule, direction: Direction): boolean {
 const compiledRules = new WeakMap<Rule, CompiledRule>();
 
 /** Compiles each rule once, because most rules stay when a policy changes. */
-export function compileRule(rule: Rule, number: number, cluster?: string): CompiledRule {
+export function compileRule(rule: Rule, number: number, cluster?: string, site: Site = []): CompiledRule {
   const known = compiledRules.get(rule);
-  if (known !== undefined && known.cluster === cluster)
+  if (known !== undefined && known.cluster === cluster && (known.site === undefined || known.site.join() === site.join()))
     return known.number === number ? known : { ...known, number };
-  const compiled = compileNew(rule, number, cluster);
+  const compiled = compileNew(rule, number, cluster, site);
   compiledRules.set(rule, compiled);
   return compiled;
 }
 
-function compileNew(rule: Rule, number: number, cluster: string | undefined): CompiledRule {
-  const [scope, denied] = [{ cluster }, { cluster, isOfDenial: true }];
+/** What the peers of an item depend on. */
+interface Scope extends SelectorScope {
+  site: Site;
+}
+
+function compileNew(rule: Rule, number: number, cluster: string | undefined, site: Site): CompiledRule {
+  const [scope, denied] = [{ cluster, site }, { cluster, site, isOfDenial: true }];
   const items: CompiledRule['items'] = {
     ingress: [
       ...(rule.ingressDeny ?? []).map((item) => compileItem('deny', fromIngress(item, denied), item)),
@@ -156,6 +179,7 @@ function compileNew(rule: Rule, number: number, cluster: string | undefined): Co
     authenticated: { ingress: items.ingress.filter(hasMode), egress: items.egress.filter(hasMode) },
     enforces: { ingress: enforces(rule, 'ingress'), egress: enforces(rule, 'egress') },
     cluster,
+    ...(ownEntitiesIn(rule).includes('internet') && { site }),
   };
 }
 
@@ -183,8 +207,12 @@ interface PeerFields {
   frontends?: Frontends[] | undefined;
 }
 
-function fromIngress(item: IngressItem, scope: SelectorScope): PeerFields {
-  const cidrs = item.fromCIDRSet ?? item.fromCIDR?.map((cidr) => ({ cidr }));
+function rangesOfInternet(entities: Entity[] | undefined, { isOfDenial, site }: Scope): CidrRange[] | undefined {
+  return entities?.includes('internet') ? internetRanges(isOfDenial ? 'deny' : 'allow', site) : undefined;
+}
+
+function fromIngress(item: IngressItem, scope: Scope): PeerFields {
+  const cidrs = item.fromCIDRSet ?? item.fromCIDR?.map((cidr) => ({ cidr })) ?? rangesOfInternet(item.fromEntities, scope);
   return {
     selectors: compileSelectors(item.fromEndpoints, scope),
     cidrs,
@@ -193,8 +221,8 @@ function fromIngress(item: IngressItem, scope: SelectorScope): PeerFields {
   };
 }
 
-function fromEgress(item: EgressItem, scope: SelectorScope): PeerFields {
-  const cidrs = item.toCIDRSet ?? item.toCIDR?.map((cidr) => ({ cidr }));
+function fromEgress(item: EgressItem, scope: Scope): PeerFields {
+  const cidrs = item.toCIDRSet ?? item.toCIDR?.map((cidr) => ({ cidr })) ?? rangesOfInternet(item.toEntities, scope);
   return {
     selectors: compileSelectors(item.toEndpoints, scope),
     cidrs,
@@ -212,7 +240,7 @@ function compileEgress(
   verdict: Verdict,
   item: EgressItem,
   { isOfKubernetes }: Rule,
-  scope: SelectorScope,
+  scope: Scope,
 ): CompiledItem[] {
   const compiled = compileItem(verdict, fromEgress(item, scope), item);
   if (item.isOnlyPublic) compiled.peers.isOnlyPublic = true;
@@ -281,6 +309,9 @@ const ENTITY_IDS: Record<Entity, number[]> = {
   world: [PEER_WORLD],
   'world-ipv4': [RESERVED['world-ipv4']],
   'world-ipv6': [RESERVED['world-ipv6']],
+  internet: [],
+  hidden: [PEER_HIDDEN],
+  broadcast: [PEER_BROADCAST],
   cluster: [
     RESERVED.host,
     RESERVED['remote-node'],

@@ -4,6 +4,7 @@
 import type { AuthenticationMode, CidrRange, Rule } from '../rule.ts';
 import type { PortPart } from '../requests/port-rule.ts';
 import type { Direction, PortSet, Verdict } from './entry.ts';
+import type { Site } from './internet.ts';
 import type { NameSelectors } from './name-selectors.ts';
 import type { Selector } from './selector.ts';
 
@@ -56,6 +57,8 @@ export interface CompiledRule {
   enforces: Record<Direction, boolean>;
   /** The name of this cluster with which the selectors were compiled. */
   cluster: string | undefined;
+  /** Set if the rule has the entity `internet`: the site with which it was compiled. */
+  site?: Site;
   /** The rule selects no endpoint any more. It keeps its number until the next revision. */
   isRetired?: true;
 }
@@ -65,6 +68,8 @@ export interface CompiledPolicy {
   rules: CompiledRule[];
   /** The name of this cluster in a mesh. */
   cluster: string | undefined;
+  /** The prefixes that the entity `internet` leaves out. */
+  site: Site;
   /** All CIDRs in the rules, canonical and without duplicates. Each needs an identity and an ipcache entry. */
   cidrs: string[];
   /** For each CIDR the CIDRs inside it, including itself. */

@@ -34,6 +34,8 @@ export const PEER_HIDDEN = 0xffff_fffc;
 /** The peers of the denials that go by the port which a client has used (frontends.ts). */
 export const FRONTEND_PEERS = { host: 0xffff_fffb, service: 0xffff_fffa } as const;
 export const PEER_FRONTEND = 0xffff_fff9;
+/** The peer of the entity `broadcast`. The datapath looks it up for the copies of a broadcast or multicast datagram. */
+export const PEER_BROADCAST = 0xffff_fff8;
 
 export const DNS_PORT = 53;
 export const DNS_PROTOCOLS: readonly number[] = [TCP, UDP];

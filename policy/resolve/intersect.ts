@@ -14,6 +14,8 @@ import {
   CONNECTIONS,
   EntryTable,
   PEER_ANY,
+  PEER_BROADCAST,
+  PEER_HIDDEN,
   PEER_NETWORK,
   PEER_WORLD,
   type PolicyEntry,
@@ -77,7 +79,9 @@ function inClass(
   peerClass: number,
   isOnNetwork: (id: number) => boolean,
 ): CommonPeer | undefined {
-  if (peerClass === PEER_WORLD) return isOutside(peer) ? { peer, only: CONNECTIONS.far } : undefined;
+  // A copy counts as near or far, as the connection to its receiver would.
+  if (peer === PEER_BROADCAST && peerClass === PEER_NETWORK) return { peer, only: CONNECTIONS.near };
+  if (peerClass === PEER_WORLD) return peer === PEER_HIDDEN || isOutside(peer) ? { peer, only: CONNECTIONS.far } : undefined;
   if (peerClass === RESERVED['remote-node'])
     return isCidrIdentity(peer) ? { peer, only: CONNECTIONS.near } : undefined;
   return peerClass === PEER_NETWORK && isOnNetwork(peer) ? { peer, only: CONNECTIONS.near } : undefined;

@@ -19,6 +19,7 @@ import {
   PEER_WORLD,
   type PolicyEntry,
 } from './entry.ts';
+import type { Site } from './internet.ts';
 import { LabelIndex } from './label-index.ts';
 
 /** One end of a connection: an identity of endpoints, a reserved identity, or the identity of a CIDR (with `cidr`). */
@@ -64,6 +65,8 @@ export interface PolicyContext {
   cluster?(): string | undefined;
   /** Returns the addresses of this host. */
   hostAddresses?(): readonly string[];
+  /** Returns the IPv6 prefixes of this host's site. */
+  site?(): Site;
 }
 
 /** Whether a peer is a container of this cluster, and so a subject of its rules. */

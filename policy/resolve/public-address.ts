@@ -30,10 +30,10 @@ export const PRIVATE_RANGES = [
   ],
   ...['192.168.0.0/16', '224.0.0.0/3', '168.63.129.16/32', '2002::/16'],
 ].map(parseCidr);
-const GLOBAL = parseCidr('2000::/3');
-const SITE_PREFIX_LENGTH = 48;
+export const GLOBAL = parseCidr('2000::/3');
+export const SITE_PREFIX_LENGTH = 48;
 /** NAT64 gateways send these to the IPv4 address in their last bytes (RFC 6052). */
-const TRANSLATED = parseCidr('64:ff9b::/96');
+export const TRANSLATED = parseCidr('64:ff9b::/96');
 
 const PRIVATE = new PrefixTable(PRIVATE_RANGES.map(({ text }) => [text, true] as const));
 /** The ranges that a DNS answer can never allow: this host, multicast, link-local addresses and cloud metadata services. */

@@ -17,7 +17,7 @@
 import { isMeshIdentity, RESERVED } from '../../base/identity/index.ts';
 import { isProtectRule } from '../protected-rules.ts';
 import { withAuthentication } from './authentication.ts';
-import { bridgeEntries } from './bridges.ts';
+import { withBridgeEntries } from './bridges.ts';
 import type { CompiledItem, CompiledPolicy, CompiledRule, PeerSpec } from './compiled-policy.ts';
 import {
   type Direction,
@@ -116,7 +116,7 @@ function directionEntries(direction: Direction, subject: SubjectPolicy, sharesFi
   const requests = resolveRequests(direction, subject, sharesFilters);
   if (!subject.isOnBridge) return { entries, requests };
   const isRestricted = subject.isEnforced(direction) || requests.length > 0;
-  return { entries: [...entries, ...bridgeEntries(direction, subject.rules, isRestricted)], requests };
+  return { entries: withBridgeEntries(entries, direction, subject.rules, isRestricted), requests };
 }
 
 function isOfSecret({ rule }: CompiledRule): boolean {

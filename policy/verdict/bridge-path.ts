@@ -65,7 +65,7 @@ export function bridgeNotes({ isHidden, caveat }: BridgePath, isDenied: boolean)
   return [
     ...(isHidden === true
       ? [
-          'the client is hidden by Docker, so it counts as world, and every deny of an address or host applies',
+          'the client is hidden by Docker, so it counts as world and as hidden, and every deny of an address or host applies',
         ]
       : []),
     ...(caveat === undefined || isDenied ? [] : [`weir's rules let it pass, and Docker decides: ${caveat}`]),

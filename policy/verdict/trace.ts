@@ -9,6 +9,7 @@
 import { ICMP, ICMP6, SCTP, TCP, UDP } from '../../base/core/index.ts';
 import { isMeshIdentity, RESERVED } from '../../base/identity/index.ts';
 import { defaultDenyOrigins } from '../declared/default-deny.ts';
+import { withSite } from '../resolve/compile.ts';
 import type { CompiledPolicy } from '../resolve/compiled-policy.ts';
 import { decide, type Decision, type Query } from '../resolve/decide.ts';
 import type { Direction } from '../resolve/entry.ts';
@@ -53,7 +54,8 @@ export const PROTOCOLS = {
  * Returns whether policy allows a connection, and why. Uses the same map entries and lookups as the datapath. Throws
  * UserError TRACE_INVALID or LABEL_INVALID for invalid labels.
  */
-export function trace(policy: CompiledPolicy, query: TraceQuery, context: PolicyContext): TraceResult {
+export function trace(compiled: CompiledPolicy, query: TraceQuery, context: PolicyContext): TraceResult {
+  const policy = withSite(compiled, context.site?.() ?? compiled.site);
   const peers = resolveTracePeers(policy, query, context);
   const probes = requestPorts(query).map(toProbe);
   if (probes.length === 0) probes.push({ text: 'any port', port: 0, protocols: [0] });

@@ -84,7 +84,8 @@ __noinline int side_set(__u32 direction, __u32 subject, __u32 peer, __u32 class)
 
 /*
  * Corrects the verdict of one side on Docker's bridges. weir's own default denials, such as that of cloud metadata, hold
- * there only beside other rules. A hidden client is also denied if it could be one that a rule denies.
+ * there only beside other rules. A hidden client is also denied if it could be one that a rule denies, and is
+ * allowed by the entity `hidden`.
  */
 __noinline int bridged_amend(__u32 direction, __u32 subject)
 {
@@ -102,7 +103,7 @@ __noinline int bridged_amend(__u32 direction, __u32 subject)
 	key.generation = context->config.generation;
 	key.protocol = context->packet.tuple.protocol;
 	key.port = policy_port(&context->packet.tuple, context->ct.reply);
-	policy_consider(&key, CONNECTION_FAR, &context->policy.verdict);
+	policy_consider(&key, CONNECTION_PUBLISHED_FAR, &context->policy.verdict);
 	return 0;
 }
 

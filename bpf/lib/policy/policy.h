@@ -24,13 +24,15 @@
 #define PEER_DNS 0xfffffffe
 /* for Docker's bridges: an entry for this peer means that no rule restricts the direction */
 #define PEER_OPEN 0xfffffffd
-/* for Docker's bridges: the denials that apply to a client whose address is not known (bridge/published.h) */
+/* for Docker's bridges: the entries that apply to a client whose address is not known (bridge/published.h) */
 #define PEER_HIDDEN 0xfffffffc
 /* the denials of the ports that the host publishes, and of those of services (frontends.h) */
 #define PEER_HOST_PORT 0xfffffffb
 #define PEER_SERVICE_PORT 0xfffffffa
 /* only in weir_request: the names that are denied on the port of any frontend */
 #define PEER_FRONTEND 0xfffffff9
+/* the entries that apply to the copies of a broadcast or multicast datagram, whoever the other end is */
+#define PEER_BROADCAST 0xfffffff8
 #define POLICY_PREFIX_FULL 128 /* bits of struct policy_key after prefix_length */
 
 enum policy_direction { DIRECTION_INGRESS = 1, DIRECTION_EGRESS = 2 };

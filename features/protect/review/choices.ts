@@ -145,6 +145,7 @@ function toQuery({ flow, server, kind }: OfFlow): TraceQuery {
   const protocol = flow.protocol.replace('v4', '') as TracePort['protocol'];
   return {
     source,
+    ...(flow.source.hidden && { client: 'hidden' }),
     destination: labelsOf(
       flow.destination,
       Array.from(names, (name) => `fqdn:${name}`),
@@ -288,7 +289,7 @@ function foldedChoices(side: Side | undefined, ignore: Line[]): Choices {
     'it has too many open entries, so its further public servers are folded into this one; denying only hides it';
   if (side === undefined) return { allow: [], deny: ignore, note };
   return {
-    allow: [side, { ...side, entry: ALL_LOOKUPS }].map((each) => lineFor(each, 'allow')),
+    allow: [lineFor(side, 'allow')],
     deny: [lineFor(side, 'ignore')],
     note,
   };

@@ -8,7 +8,7 @@ import { type FlowKind, type Named, namedBy, privateRangeAround } from '../../..
 // past the index: it does not export the advice, which the page imports directly too
 import { addressText, askedName, isDnsName, lacksRule } from '../../../policy/advice/allowance.ts';
 import { hostEntity, isContainer, refusedName } from '../../../policy/advice/peers.ts';
-import { INTERNET, isInInternet } from '../entries.ts';
+import { HIDDEN, INTERNET, isInInternet } from '../entries.ts';
 import { type Member, selectorName } from '../protection.ts';
 
 export interface Sighting extends Pick<api.ReviewEntry, 'id' | 'kind' | 'client' | 'server' | 'port'> {
@@ -86,7 +86,7 @@ export function toSighting(flow: api.Flow, kind: Sighting['kind']): Sighting | u
   const inside = insideName(flow.source);
   if (inside === undefined && flow.reasonCode === DROP_HOST_POLICY_DENIED)
     return withId({ kind, flow, client: WORLD, server: 'host', port: '' });
-  const client = inside ?? outsideClient(flow.source);
+  const client = inside ?? outsideClient(flow);
   const name = refusedLookup(flow);
   if (name !== undefined) return withId({ kind, flow, client, server: name, port: LOOKUP });
   const server = insideName(flow.destination) ?? outsideName(flow);
@@ -96,11 +96,11 @@ export function toSighting(flow: api.Flow, kind: Sighting['kind']): Sighting | u
 
 /**
  * A client of the LAN gets its own entry, so that allowing it does not open the port to the world. No rule on an
- * address admits a client that Docker hides.
+ * address admits a client that Docker hides, and only `world` has rules on its requests.
  */
-function outsideClient({ ip, hidden }: api.FlowPeer): string {
-  const range = hidden ? undefined : privateRangeAround(ip);
-  return range?.replace(/^(.*:.*)\//, '[$1]/') ?? WORLD;
+function outsideClient({ source: { ip, hidden }, request }: api.Flow): string {
+  if (hidden) return request === undefined ? HIDDEN : WORLD;
+  return privateRangeAround(ip)?.replace(/^(.*:.*)\//, '[$1]/') ?? WORLD;
 }
 
 /** Returns the name of a container or a host. A container whose name could mean something else is marked. */
@@ -109,7 +109,7 @@ function insideName(peer: api.FlowPeer): string | undefined {
   if (named === undefined) return hostEntity(peer);
   const name = named.subject === '' ? peer.ip : selectorName(named.selector);
   if (named.cluster !== undefined) return `${name}@${named.cluster}`;
-  return /^(world|host|remote-node|internet|[^/]*\.[^/]*)$/.test(name) ? `/${name}` : name;
+  return /^(world|host|remote-node|internet|hidden|broadcast|[^/]*\.[^/]*)$/.test(name) ? `/${name}` : name;
 }
 
 /** Whether a client sends a name that it has not resolved to the server's address, or none, as nginx does by default. */

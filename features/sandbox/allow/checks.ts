@@ -12,6 +12,7 @@ import {
   allowedProxyWarnings,
   checkPolicyTexts,
   exampleOfItem,
+  parseItem,
   type Rule,
   LEARN_ITEM,
   ruleMistake,
@@ -125,6 +126,7 @@ export function warningsAbout(parts: Sources, { containerId }: RunningContainer,
   const reasonOf = (item: string): string[] => {
     try {
       if (namesContainers(item)) return []; // server-warnings.ts checks these.
+      if (parseItem(item).entity === 'broadcast') return []; // A trace has one receiver.
       const { destination, port, request } = exampleOfItem(item);
       const source = { endpoint: `container-id:${containerId}` };
       const { verdict, reason } = parts.trace({

@@ -255,7 +255,7 @@ function currentHostRules({ hostFirewall, datapath }: PreviewSources, rules: rea
   return {
     host: hostFirewall.host,
     policy: { ...policy, entries },
-    compiled: compile(rules, datapath.enforcement.context.cluster?.()),
+    compiled: compile(rules, datapath.enforcement.context.cluster?.(), datapath.enforcement.context.site?.()),
   };
 }
 

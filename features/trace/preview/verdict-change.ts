@@ -82,8 +82,8 @@ export class PolicyComparison {
   readonly #changedSubjects: ReadonlySet<string>;
 
   constructor(policies: { before: readonly Rule[]; after: readonly Rule[] }, host: ComparedHost) {
-    const cluster = host.context.cluster?.();
-    const [before, after] = [compile(policies.before, cluster), compile(policies.after, cluster)];
+    const [cluster, site] = [host.context.cluster?.(), host.context.site?.()];
+    const [before, after] = [compile(policies.before, cluster, site), compile(policies.after, cluster, site)];
     const identities = new CidrIdentities();
     const cidrs = identities.replace([...new Set([...before.cidrs, ...after.cidrs])]);
     this.#cidrs = new CidrLookup(cidrs);

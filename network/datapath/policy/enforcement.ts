@@ -37,8 +37,9 @@ import {
   withCluster,
   withoutRules,
   withRules,
+  withSite,
 } from '../../../policy/index.ts';
-import type { CompiledPolicy, Peer, PolicyContext, Rule } from '../../../policy/index.ts';
+import type { CompiledPolicy, Peer, PolicyContext, Rule, Site } from '../../../policy/index.ts';
 import type { HostSubject } from './host-subject.ts';
 import type { Ipcache } from './ipcache.ts';
 import { NamedAddresses, type PeersBySubject } from './named-addresses.ts';
@@ -318,6 +319,28 @@ export class Enforcement {
     if (!this.#isRestoring) this.onDeclared.emit(); // The policy has a new generation.
   }
 
+  /**
+   * Sets the prefixes that the entity `internet` leaves out. Throws as `apply`. If the policy map has no space for that,
+   * `internet` loses IPv6, which needs fewer entries, until a later call succeeds.
+   */
+  setSite(site: Site): void {
+    try {
+      this.#changeSite(site);
+    } catch (error) {
+      if (error instanceof PolicyTooLargeError) this.#changeSite([]);
+      throw error;
+    }
+  }
+
+  #changeSite(site: Site): void {
+    const compiled = withSite(this.#compiled, site);
+    if (this.#isRestoring || compiled.rules === this.#compiled.rules) return void (this.#compiled = compiled);
+    this.onChanging.emit(compiled);
+    this.#subjects.change(() => this.#enforce(compiled));
+    this.onDeclared.emit();
+    this.onApplied.emit();
+  }
+
   /** Turns the rules for this host on or off, also for open connections. Throws as `apply`. */
   setHost(host: HostSubject | undefined): void {
     const before = this.#subjects.host;
@@ -350,7 +373,7 @@ export class Enforcement {
   }
 
   #compile(imported: readonly Rule[]): CompiledPolicy {
-    return compile([...imported, ...this.#ofKubernetes, ...this.declared], this.context.cluster?.());
+    return compile([...imported, ...this.#ofKubernetes, ...this.declared], this.context.cluster?.(), this.#compiled.site);
   }
 
   #remove(identity: number): void {
@@ -394,6 +417,7 @@ export class Enforcement {
         compile(
           active.map(({ rule }) => rule),
           this.#compiled.cluster,
+          this.#compiled.site,
         ),
       );
       this.onDeclared.emit();

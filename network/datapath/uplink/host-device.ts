@@ -96,13 +96,12 @@ export class HostDevice {
   }
 
   /** Returns the prefixes inside these ranges that the host reaches without weir, such as its LAN. */
-  routesWithin(ranges: readonly Cidr[]): string[] {
+  routesWithin(ranges: readonly Cidr[], routes: readonly Route[]): string[] {
     const { netlink } = this.#options;
     const hostDeviceIndex = netlink.link(HOST_DEVICE)?.index;
     const isOther = (route: Route): boolean =>
       !isOwnRoute(route) && route.type === 'unicast' && route.ifindex !== hostDeviceIndex;
-    const destinations = netlink
-      .routes()
+    const destinations = routes
       .filter(isOther)
       .map(({ destination }) => parseCidr(destination));
     const inside = destinations.filter((cidr) =>
