@@ -4583,6 +4583,9 @@ components:
         proxied:
           type: boolean
           description: True in the verdict on a connection that goes to a proxy for rules on requests; absent otherwise
+        broadcast:
+          type: boolean
+          description: True for one receiver's copy of a broadcast or multicast datagram; absent otherwise
         policyRevision: { type: integer }
         length: { type: integer, description: Bytes; 0 for a request }
         interface: { type: string, description: Empty for a request }

@@ -1733,6 +1733,7 @@ export const CtState = {
   CT_ESTABLISHED: 1,
   CT_REPLY: 2,
   CT_RELATED: 3,
+  CT_COPY: 4,
 } as const;
 
 /** enum ct_flag */

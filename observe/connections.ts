@@ -163,8 +163,15 @@ export class ConnectionLog {
     if (isDenied || !PROTOCOLS_WITH_PORTS.has(event.protocol)) return;
     const now = this.#options.now();
     if (this.#isRepeated(event, now)) return;
-    if (this.#countEvent(now)) this.#storeWhenAccepted(event);
-    else if (this.#eventsThisSecond === MAX_EVENTS + 1) this.onMissed.emit();
+    if (!this.#countEvent(now)) return void (this.#eventsThisSecond === MAX_EVENTS + 1 && this.onMissed.emit());
+    if (event.ctState === CtState.CT_COPY) this.#storeCopy(event);
+    else this.#storeWhenAccepted(event);
+  }
+
+  /** A broadcast has no connection that could show an answer. */
+  #storeCopy(event: FlowEvent): void {
+    const seen = this.#describe(event, event.direction === PolicyDirection.DIRECTION_EGRESS);
+    if (seen !== undefined) this.store(seen);
   }
 
   /** Stores a connection if its server has accepted it, or as soon as it does. */

@@ -88,6 +88,7 @@ export const CT_STATES: Record<number, api.Flow['ctState']> = {
   [CtState.CT_ESTABLISHED]: 'established',
   [CtState.CT_REPLY]: 'reply',
   [CtState.CT_RELATED]: 'related',
+  [CtState.CT_COPY]: 'new',
 };
 
 export const DIRECTIONS: Record<number, api.Flow['direction']> = {

@@ -225,6 +225,7 @@ function addDetails(flow: FlowKind, event: FlowEvent, names: FlowNames): void {
   addHeaders(flow, event);
   if (event.encrypted === 1) flow.encrypted = true;
   if (event.proxied === 1) flow.proxied = true;
+  if (event.ctState === CtState.CT_COPY) flow.broadcast = true;
   if (pid !== 0) flow.source.process = { pid, command };
   if (event.dnsName !== undefined) flow.dnsName = event.dnsName;
   if (event.blockList !== undefined) flow.reason = `Domain is on the block list ${event.blockList}`;

@@ -393,6 +393,8 @@ export interface Flow {
   encrypted?: boolean;
   /** True in the verdict on a connection that goes to a proxy for rules on requests; absent otherwise */
   proxied?: boolean;
+  /** True for one receiver's copy of a broadcast or multicast datagram; absent otherwise */
+  broadcast?: boolean;
   policyRevision: number;
   /** Bytes; 0 for a request */
   length: number;

@@ -130,7 +130,7 @@ __noinline int event_send(__u32 word)
 		event_show_frontend(event, context);
 	event->protocol = packet->protocol;
 	event->tcp_flags = packet->tcp_flags;
-	event->ct_state = context->ct.state;
+	event->ct_state = context->delivery.is_copy ? CT_COPY : context->ct.state;
 	/* Policy has decided again on an open connection, so it is not reported as new. */
 	if ((word >> 16) == EVENT_POLICY_VERDICT && context->ct.is_open && context->ct.state == CT_NEW)
 		event->ct_state = CT_ESTABLISHED;

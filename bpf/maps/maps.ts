@@ -42,7 +42,7 @@ export const MAPS = [
   ],
   'weir_passthrough',
   ...['weir_request', 'weir_released', 'weir_former', 'weir_slot', 'weir_process', 'weir_answers'],
-  ...['weir_named', 'weir_claim', 'weir_holder', 'weir_checksum'],
+  ...['weir_named', 'weir_claim', 'weir_holder', 'weir_checksum', 'weir_copies'],
   ...['weir_bridges', 'weir_bridged', 'weir_port', 'weir_published', 'weir_broadcast'],
   ...['weir_traffic', 'weir_turn', 'weir_edge_share'],
 ] as const;

@@ -28,15 +28,3 @@ test('enforcing names a container on a bridge that gets an address and has not r
     'shop/mq: its entry for port 53 lets it look up any name',
   );
 });
-
-test('enforcing names a published port on a bridge that gets world', async () => {
-  assert.match(await notesAfter('172.18.0.1 shop/mq 80'), /^shop-mq-1 \(world:80\/tcp\): .*on 127.0.0.1$/);
-  assert.equal(await notesAfter('172.18.0.1 shop/mq 80', { isOnBridge: false }), '');
-  assert.equal(await notesAfter('other shop/mq 80'), '');
-});
-
-test('one of several published ports is enough for the note, and a port that is not published causes none', async () => {
-  const ports = [22, 80].map((port) => ({ port, protocol: 'TCP' })) as api.ListedContainer['ports'];
-  assert.match(await notesAfter('172.18.0.1 shop/mq 80', { ports }), /world:80/);
-  assert.equal(await notesAfter('172.18.0.1 shop/mq 81', { ports }), '');
-});

@@ -1,7 +1,7 @@
 /** Lists the published ports that enforcing closes, by the host's port numbers, which are those that the user knows. */
 import type { api } from '../../base/core/index.ts';
 import { parseItem, splitItem } from '../../policy/index.ts';
-import { hasPort, HIDDEN, isPing, NOTHING } from './entries.ts';
+import { BROADCAST, hasPort, HIDDEN, isPing, NOTHING } from './entries.ts';
 import { listedSelector } from './gaps.ts';
 import { portRanges } from './port-ranges.ts';
 import { findScope, includes, type Line, type Protection, selectorName } from './protection.ts';
@@ -18,7 +18,7 @@ function clientsAt(lines: readonly Line[], port: api.ContainerPort): string[] {
   );
   const isOutside = (peer: string): boolean => {
     const { cidr, entity } = parseItem(peer);
-    return (cidr ?? entity) !== undefined && entity !== 'broadcast';
+    return (cidr ?? entity) !== undefined && entity !== BROADCAST;
   };
   return [...new Set(peers)].filter(isOutside).toSorted();
 }

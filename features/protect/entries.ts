@@ -19,6 +19,7 @@ import { tryAddress } from '../../base/core/index.ts';
 
 export const INTERNET = 'internet';
 export const HIDDEN = 'hidden';
+export const BROADCAST = 'broadcast';
 /** Allows the lookup of every name. A list with this entry has no DNS names, which would limit it to its own DNS servers. */
 export const ALL_LOOKUPS = 'world:53';
 /** Allows nothing, but records that a service is known. */

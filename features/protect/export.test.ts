@@ -28,19 +28,21 @@ test('a line that a label cannot have is left out with its reason, and the direc
   const { containers, notes } = exported([
     { entry: 'a.example:443', until: '2026-03-01T00:00:00Z' },
     { entry: 'b.example:443', action: 'extend' },
-    { entry: '192.0.2.1/icmp' },
-    { entry: 'c.example:443 any-name' },
   ]);
   assert.deepEqual(containers[0]!.labels, { 'weir.egress': 'none' });
   assert.deepEqual(notes, [
     'web: the labels lack a.example:443, which is temporary',
     'web: the labels lack b.example:443, which belongs to its own label or imported rule',
-    'web: the labels lack 192.0.2.1/icmp, which a label cannot express',
-    'web: the labels lack c.example:443 any-name, which a label cannot express',
   ]);
 });
 
 test('a denial beside the internet becomes a label of its own', () => {
   const { containers } = exported([{ entry: 'internet' }, { entry: 'ads.example:443', action: 'deny' }]);
   assert.equal(containers[0]!.labels['weir.egress-deny'], 'ads.example:443');
+});
+
+test('a label has the same entries as the list', () => {
+  const entries = ['internet:25/tcp', '192.0.2.1/icmp', 'c.example:443 any-name', 'broadcast:5353/udp'];
+  const { containers, notes } = exported(entries.map((entry) => ({ entry })));
+  assert.deepEqual([containers[0]!.labels, notes], [{ 'weir.egress': entries.join(', ') }, []]);
 });

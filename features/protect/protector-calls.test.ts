@@ -13,7 +13,7 @@ async function callsOf(site: Site, work: () => Promise<unknown>): Promise<string
 
 test('a change gives the full timeout only to a host whose release is unknown, and a review gives it to none', async () => {
   const site = new Site([]);
-  assert.deepEqual(site.calls, ['handle review']);
+  assert.deepEqual(site.calls, ['handle own entities', 'handle review']);
   const change = () => callsOf(site, () => site.protect('off'));
   site.hosts.set('two', () => Promise.reject(new Error('down')));
   assert.deepEqual(await callsOf(site, () => site.protector.review()), ['ask two briefly']);

@@ -26,3 +26,7 @@ test('only an entry for the host gets the warning about the ports of localhost',
 test('one entry without interception among others lets TLS pass', () => {
   assert.equal(passesTls(sandboxRules(labelRules(), 'a.example:443, 10.0.0.0/8')), true);
 });
+
+test('internet is refused beside a denied name, which a program could reach by its address', () => {
+  assert.throws(() => planDenials(labelRules(), { deny: ['a.example'] }, 'internet:443', []), /without naming it/);
+});

@@ -120,6 +120,17 @@ function findNamedEnds(
   };
 }
 
+/** Returns the ends of a broadcast or multicast datagram, for its sender or for one receiver. */
+export function endsOfCopy(
+  names: EndNames,
+  event: FlowEnds,
+  direction: SeenConnection['direction'],
+): ConnectionEnds | undefined {
+  const number = direction === 'egress' ? event.sourceEndpoint : event.destinationEndpoint;
+  const owner = names.endpoints().find(({ endpointId }) => endpointId === number)?.owner;
+  return owner?.containerName ? { ...namedBy(owner.containerName, owner.labels), peer: 'broadcast' } : undefined;
+}
+
 /** Returns the ends of a DNS query that the agent forwards: for the client, and for the server if it is a container. */
 export function endsOfQuery(
   names: EndNames,

@@ -16,6 +16,7 @@ import {
 } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
 import { isEndpointIdentity, RESERVED } from '../../base/identity/index.ts';
+import { CtState } from '../../bpf/index.ts';
 import { clusterSubsystem } from '../../cluster/feature.ts';
 import { DOCKER_DNS } from '../../network/datapath/index.ts';
 import { datapathSubsystem, networksSubsystem, runtimeSubsystem } from '../../network/feature.ts';
@@ -28,7 +29,7 @@ import { serversAt } from '../names/index.ts';
 import { multiHostSubsystem } from '../multi-host/feature.ts';
 import { collectObservedTimes, collectSeen, collectSuggestions, type Tolerance } from './all-hosts.ts';
 import { endNameSources, namesNow } from './end-names.ts';
-import { endsOfQuery, endsOfRequest, nameEnds } from './ends.ts';
+import { endsOfCopy, endsOfQuery, endsOfRequest, nameEnds } from './ends.ts';
 import { hostSuggestionFor } from './host.ts';
 import { LOOKUP_FILE, LookupFile } from './lookup-file.ts';
 import { LookupFlows } from './lookup-flows.ts';
@@ -149,7 +150,7 @@ export const suggestionsSubsystem = defineSubsystem({
     // The proxy reports a request only after its response, when the container may have stopped.
     const withEnded = { ...ends, endpoints: () => [...ends.endpoints(), ...inputs.flowContainers.ended()] };
     inputs.namer.set({
-      describe: (event, direction) => nameEnds(ends, event, direction),
+      describe: (event, direction) => (event.ctState === CtState.CT_COPY ? endsOfCopy : nameEnds)(ends, event, direction),
       describeRequest: (event) => endsOfRequest(withEnded, event),
       withNames: () => namesNow(inputs),
       listOpen: () => openConnections(inputs),

@@ -5,14 +5,14 @@ import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { type ConnectionSources, nameEnds } from './ends.ts';
 import type { ConnectionFlow } from './filters.ts';
 
-test('suggests world for a client that Docker hides, though it has the address of a container', () => {
+test('suggests hidden for a client that Docker hides, though it has the address of a container', () => {
   const endpoints = ['client', 'web'].map((containerName, at) => ({
     endpointId: at + 1,
     isBridged: true as const,
     addresses: [`172.18.0.${at + 2}`],
     owner: { containerName, labels: [] },
   }));
-  const sources = sketchOf<ConnectionSources>({ endpoints: () => endpoints, filtersOf: () => [] });
+  const sources = sketchOf<ConnectionSources>({ endpoints: () => endpoints, filtersOf: () => [], isOwnAddress: () => false, isLocalAddress: (address: string) => address.startsWith('172.18.') });
   const flow = sketchOf<ConnectionFlow>({
     source: '172.18.0.2',
     destination: '172.18.0.3',
@@ -22,5 +22,7 @@ test('suggests world for a client that Docker hides, though it has the address o
   const peers = [300, RESERVED.world].map(
     (sourceIdentity) => nameEnds(sources, { ...flow, sourceIdentity }, 'ingress')?.peer,
   );
-  assert.deepEqual(peers, ['client', 'world']);
+  assert.deepEqual(peers, ['client', 'hidden']);
+  const outside = { ...flow, source: '203.0.113.9', sourceIdentity: RESERVED.world };
+  assert.equal(nameEnds(sources, outside, 'ingress')?.peer, 'world');
 });

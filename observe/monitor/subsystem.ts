@@ -12,11 +12,12 @@ import { backgroundTasks, type Checks, ExtensionPoint, type Task } from '../../b
 import { defineSubsystem, type InputsOf } from '../../base/feature/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import { Netlink } from '../../base/kernel/index.ts';
-import { type Event, EventStream, EventType, type RawEvent } from '../../bpf/index.ts';
+import { type Event, EventStream, CtState, EventType, type RawEvent } from '../../bpf/index.ts';
 import { clusterSubsystem, meshSettingsSubsystem } from '../../cluster/feature.ts';
 import { configureTraces, isEncryptedPath } from '../../network/datapath/index.ts';
 import {
   datapathSubsystem,
+  endpointsSubsystem,
   enforcementSubsystem,
   extensionsSubsystem,
   identityLabelsSubsystem,
@@ -39,6 +40,7 @@ import { strangerLimit } from '../flows/stranger-limit.ts';
 import type { SeenConnection, WithNames } from '../seen-connection.ts';
 import { observeSettings } from '../settings.ts';
 import { monitorStatus } from '../status.ts';
+import { cachedPorts, useOfCopy } from './copies.ts';
 import { Monitor } from './monitor.ts';
 
 /** Interval at which lost events are counted, and containers that have ended are forgotten. */
@@ -63,6 +65,7 @@ const NEEDS = [
   identityLabelsSubsystem,
   servicesSubsystem,
   runtimeSubsystem,
+  endpointsSubsystem,
   enforcementSubsystem, // Events from before a restart need the names of the restored containers.
 ] as const;
 type Inputs = InputsOf<typeof NEEDS>;
@@ -259,18 +262,25 @@ function createConnectionLog(
  * own counter, `generation`; the handler converts that to the policy revision that users see.
  */
 function publisher(
-  { revisions }: Inputs,
+  { revisions, datapath, endpoints, runtime }: Inputs,
   monitor: Monitor,
   connections: ConnectionLog,
 ): (raw: RawEvent) => void {
   const revisionOf = cachedForBatch((generation: number) => revisions.revisionOf(generation));
   const beginBatch = cachedForBatch(() => monitor.onBatch.emit());
   const admits = strangerLimit();
+  const portsOf = cachedPorts((number) => {
+    const [address = ''] = datapath.endpoints.list().find(({ endpointId }) => endpointId === number)?.addresses ?? [];
+    const sandbox = endpoints.sandboxOf(address);
+    return sandbox === undefined ? undefined : runtime.namespaceOf(sandbox);
+  });
   return ({ type, decode }) => {
     if (type === EventType.EVENT_TRACE && monitor.readers === 0) return;
     beginBatch(undefined);
     const event = decode() as Event & FlowEvent;
-    if (!admits(event)) return;
+    const use = event.ctState === CtState.CT_COPY ? useOfCopy(event, portsOf) : 'flow';
+    if (use === 'learn') return connections.add(event);
+    if (use === 'none' || !admits(event)) return;
     event.revision = revisionOf(event.generation);
     connections.add(event);
     monitor.publish(event);

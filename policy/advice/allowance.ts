@@ -165,6 +165,7 @@ export function addressText(address: string): string {
 function serverPart(flow: api.Flow, select: typeof serviceSelector): Part {
   const { destination } = flow;
   const refused = refusedLookup(flow);
+  if (flow.broadcast) return addressedPart(flow, destination, 'to', select);
   if (refused !== undefined) {
     if (/\.(in-addr|ip6)\.arpa$/.test(refused))
       return { reason: 'a reverse lookup, which few programs need' };
@@ -216,7 +217,7 @@ function addressedPart(
   // The address of a hidden client is not its own, and no rule on addresses allows it. `hidden` takes no requests.
   if (peer.hidden && flow.request !== undefined)
     return { text: 'world', fields: { [`${prefix}Entities`]: ['world'] }, others: [OPENED_FOR_HIDDEN] };
-  const entity = peer.hidden ? 'hidden' : hostEntity(peer);
+  const entity = flow.broadcast ? 'broadcast' : peer.hidden ? 'hidden' : hostEntity(peer);
   if (entity !== undefined)
     return { text: entity, fields: { [`${prefix}Entities`]: [entity] }, others: openedEntity(entity) };
   if (isKnownContainer(peer)) return containerPart(flow, peer, prefix, select);

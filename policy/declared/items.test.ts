@@ -105,13 +105,13 @@ test('a valid item that cannot mean what it says has a line, and a correct one n
 
 test('an item that may mean something else gets a warning', () => {
   const doubts = doubtsAbout({
-    'weir.ingress': 'internet:80, db',
+    'weir.ingress': 'external:80, internet:80, db',
     'weir.egress': 'PUT, role=a*, role=a, weir:cluster=*',
   });
   assert.deepEqual(
     doubts.map((doubt) => doubt.replace(/;.*/, '')),
     [
-      'label weir.ingress: "internet" means a service or container with this name',
+      'label weir.ingress: "external" means a service or container with this name',
       'label weir.egress: "PUT" means a service or container with this name',
       'label weir.egress: "a*" is read as one exact label value',
     ],

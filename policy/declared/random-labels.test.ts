@@ -13,6 +13,7 @@ import { model, type ModelPeer } from '../resolve/model.test-support.ts';
 import { decideFilter } from '../resolve/request-entry.ts';
 import { resolve } from '../resolve/resolve.ts';
 import type { EgressItem, Entity, PortSpec, Protocol, Rule } from '../rule.ts';
+import { OWN_ENTITIES } from '../own-entities.ts';
 import { DeclaredRules } from './declared-rules.ts';
 import { denyLabels } from './egress-deny.ts';
 import { ENTITIES } from './peer-text.ts';
@@ -28,7 +29,7 @@ const selecting = (...all: Record<string, string>[]): EgressItem => ({
 });
 const OF_SHOP = { [SERVICE]: 'db', [PROJECT]: 'shop' };
 const PEERS: Record<string, EgressItem> = {
-  ...Object.fromEntries(ENTITIES.map((name: Entity) => [name, { toEntities: [name] }])),
+  ...Object.fromEntries(ENTITIES.filter((name) => !OWN_ENTITIES.includes(name)).map((name: Entity) => [name, { toEntities: [name] }])),
   'host.docker.internal': { toEntities: ['host'] },
   db: selecting({ [SERVICE]: 'db' }, { [TASK]: 'db' }, { 'weir:name': 'db' }),
   'db@*': selecting({ [SERVICE]: 'db' }, { [TASK]: 'db' }, { 'weir:name': 'db' }),

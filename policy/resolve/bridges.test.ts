@@ -138,3 +138,29 @@ test('an open direction lifts the built-in denials only for a connection on the 
     ['allow', 'deny'],
   );
 });
+
+test('hidden allows the clients that Docker hides on its port, and no others, unless a rule denies an address', () => {
+  const verdicts = (imported: object[], ...labels: string[]): string[] => {
+    const { entries } = onBridge(imported, labels);
+    return [{ hidden: true }, { hidden: true, port: 81 }, {}, { peer: HOST }].map(
+      (more) => decide(entries, { ...HTTP, peer: WORLD, ...more }).verdict,
+    );
+  };
+  const [label, image] = ['container:weir.ingress=hidden:80', 'weir:image-ingress=hidden:80'];
+  for (const labels of [[label], [image], [label, 'weir:image-ingress=world']])
+    assert.deepEqual(verdicts([], ...labels), ['allow', 'deny', 'deny', 'deny'], labels.join());
+  assert.equal(verdicts([{ ...ALL, ingressDeny: [OFFICE] }], label)[0], 'deny');
+});
+
+test('broadcast allows the copies of a datagram on its port, and no datagram to one container', () => {
+  const neighbour = { id: 1_001, labels: ['weir:network=front'] };
+  for (const direction of ['ingress', 'egress'] as const)
+    for (const key of [`container:weir.${direction}`, `weir:image-${direction}`]) {
+      const { entries } = onBridge([], [`${key}=broadcast:5353/udp`]);
+      const query = { direction, peer: neighbour, sameNetwork: true, protocol: 17, port: 5353 };
+      const verdicts = [{ isCopy: true }, { isCopy: true, port: 53 }, {}].map(
+        (more) => decide(entries, { ...query, ...more }).verdict,
+      );
+      assert.deepEqual(verdicts, ['allow', 'deny', 'deny'], key);
+    }
+});

@@ -17,6 +17,7 @@ import {
   type Match,
   type PolicyEntry,
   PEER_ANY,
+  PEER_BROADCAST,
   PEER_DNS,
   DNS_PORT,
   DNS_PROTOCOLS,
@@ -46,6 +47,8 @@ export interface Query {
   bridged?: boolean;
   /** With `bridged`: whether Docker hides the client. `peer` is then the world, and the entries for PEER_HIDDEN count too. */
   hidden?: boolean;
+  /** Whether it is a copy of a broadcast or multicast datagram. The entries for PEER_BROADCAST then count too. */
+  isCopy?: boolean | undefined;
   /** Whether the peer is on this host or on an encrypted path. Default: containers and the host are on this host. */
   isAuthenticated?: boolean | undefined;
   /** Where the client has connected to, if weir forwards that to `port`. `decide` ignores it: see `frontendDenial`. */
@@ -97,6 +100,7 @@ function lookUp(entries: readonly PolicyEntry[], query: Query): Decision {
   const connection = connectionBit(query, peerClass);
   const peers = [
     ...new Set([query.peer.id, peerClass, PEER_ANY]),
+    ...(query.isCopy === true ? [PEER_BROADCAST] : []),
     ...(query.hidden === true ? [PEER_HIDDEN] : []),
   ];
   const found = peers.flatMap((peer) => longestMatch(entries, peer, query) ?? []);

@@ -73,6 +73,8 @@ export interface TraceQuery {
    * other's identity, whichever networks they are on.
    */
   client?: 'hidden' | 'known' | undefined;
+  /** Whether the destination gets a copy of a broadcast or multicast datagram. */
+  isCopy?: boolean;
   /** The `--internal` networks, also among Docker's bridges. */
   internalNetworks?: ReadonlySet<string>;
   /** An address of the destination. A weir network knows a container on a bridge only by that. */

@@ -258,6 +258,7 @@ function decideProbe(
     published: published.has(`${protocol} ${port}`),
     bridged: bridges[direction],
     hidden: direction === 'ingress' && bridges.isHidden === true,
+    isCopy: asked.isCopy,
     isAuthenticated: path !== 'clear',
     frontend,
   };

@@ -97,6 +97,14 @@ for (const { family, web, webBack, db, client, stranger, host, world, partner, u
     assertVerdict(ports.receive(db, packet.ip({ source: world.ip }), OUTSIDE), 'passes');
   });
 
+  test('an allow for hidden clients admits them, and no client with an address of its own', () => {
+    publish();
+    const packet = packetTo(db, host.ip).tcp();
+    ports.restrict(db, 'ingress', { peer: PEER_HIDDEN });
+    assertVerdict(ports.receive(db, packet), 'passes');
+    assertVerdict(ports.receive(db, packet.ip({ source: world.ip }), OUTSIDE), 'DROP_POLICY');
+  });
+
   test('the client of a port on loopback is the host', () => {
     publish(family === 'IPv4' ? '127.0.0.1' : '::1');
     ports.restrict(db, 'ingress', { peer: host.identity });

@@ -166,6 +166,7 @@ __noinline int group_tag(void)
 		return STACK_FOR_NEIGHBOURS;
 	side_lookup(DIRECTION_EGRESS, context->source.identity, IDENTITY_HOST, PEER_ANY,
 		    policy_port(&context->packet.tuple, /* reply */ false));
+	copy_amend(DIRECTION_EGRESS, context->source.identity, PEER_ANY, context->packet.tuple.destination_port);
 	return context->policy.verdict.reason ? STACK_FOR_NEIGHBOURS : STACK_FOR_HOST_TOO;
 }
 

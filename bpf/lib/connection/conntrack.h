@@ -33,8 +33,11 @@
 /* TCP retransmits for about 16 minutes (tcp_retries2), at intervals of up to two minutes. */
 #define CT_TICKS_DENIED 1024
 
-/* How a packet relates to its connection, for events. CT_RELATED is an ICMP error about it. */
-enum ct_state { CT_NEW = 0, CT_ESTABLISHED = 1, CT_REPLY = 2, CT_RELATED = 3 };
+/*
+ * How a packet relates to its connection, for events. CT_RELATED is an ICMP error about it. CT_COPY is a copy of a
+ * broadcast or multicast datagram, which has none.
+ */
+enum ct_state { CT_NEW = 0, CT_ESTABLISHED = 1, CT_REPLY = 2, CT_RELATED = 3, CT_COPY = 4 };
 
 enum ct_flag {
 	/* The initiator is the end `high` of the key. Without this flag, it is the end `low`. */

@@ -13,6 +13,7 @@
 #include "../bridge/published.h"
 #include "../event.h"
 #include "../network/options.h"
+#include "copies.h"
 #include "frontends.h"
 #include "host.h"
 #include "named.h"
@@ -139,6 +140,8 @@ __noinline int side_decide(__u32 direction)
 		context->policy.is_proxied = true;
 	side_lookup(direction, subject->identity, peer->identity, class,
 		    policy_port(&context->packet.tuple, context->ct.reply));
+	if (context->delivery.is_copy)
+		copy_amend(direction, subject->identity, class, context->packet.tuple.destination_port);
 	if (context->packet.tuple.scope)
 		bridged_amend(direction, subject->identity);
 	if (direction == DIRECTION_EGRESS && context->service.translated)
@@ -146,8 +149,9 @@ __noinline int side_decide(__u32 direction)
 	if (!context->policy.verdict.reason && (context->policy.verdict.authentication & AUTHENTICATION_REQUIRED))
 		authentication_check();
 	context->policy.verdict.audit = context->policy.verdict.reason && is_audited(context, subject);
-	/* Policy decides on every copy of a multicast packet, so only denials are reported. */
-	if (context->policy.verdict.reason || !context->delivery.is_copy)
+	/* Policy decides on every copy of a multicast packet, so only some of the allowed ones are reported. */
+	if (context->policy.verdict.reason || !context->delivery.is_copy ||
+	    copy_is_due(direction, subject->endpoint, context->packet.tuple.destination_port))
 		event_send(EVENT_WORD(EVENT_POLICY_VERDICT, context->policy.verdict.reason, direction));
 	if (context->policy.verdict.audit) {
 		context->policy.audited |= direction == DIRECTION_EGRESS ? CT_AUDIT_SOURCE : CT_AUDIT_DESTINATION;

@@ -103,6 +103,8 @@ function listSides(view: PolicyView, sighting: OfFlow): Side[] {
     const line = { selector: own.selector, direction, entry: entry + anyName };
     return [{ ...line, target, alsoOpens, labels: peer.labels, state: isManaged ? state : 'off' }];
   };
+  if (sighting.flow.broadcast)
+    return sighting.flow.direction === 'egress' ? side('egress', source, client) : side('ingress', destination, server);
   // If a DNS server refuses a query, the client may ask for that name already, and needs no more.
   return [
     ...side('egress', source, isRefusedByServer(sighting.flow) ? undefined : client, server),
@@ -146,6 +148,7 @@ function toQuery({ flow, server, kind }: OfFlow): TraceQuery {
   return {
     source,
     ...(flow.source.hidden && { client: 'hidden' }),
+    ...(flow.broadcast && { isCopy: true }),
     destination: labelsOf(
       flow.destination,
       Array.from(names, (name) => `fqdn:${name}`),

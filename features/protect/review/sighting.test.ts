@@ -51,11 +51,13 @@ test("a new connection is listed on its client's host or across clusters, unless
   assert.equal(entryOf({ destination: { ...drop.destination, port: 53 } }, 'new'), 'app3 -> app1 53/tcp');
 });
 
-test('only a client of the LAN that Docker does not hide gets an entry of its own', () => {
+test('a client of the LAN gets the entry of its range, and one that Docker hides an entry of its own', () => {
   const source = { ...OUTSIDE, ip: '192.168.1.9' };
   assert.match(entryOf({ source }) ?? '', /^192\.168\.\S+ -> app1/);
   assert.equal(entryOf({ source }, 'new'), '192.168.0.0/16 -> app1 80/tcp');
-  assert.equal(entryOf({ source: { ...source, hidden: true } }), 'world -> app1 80/tcp');
+  assert.equal(entryOf({ source: { ...source, hidden: true } }), 'hidden -> app1 80/tcp');
+  const request = { kind: 'http', method: 'GET', path: '/', host: 'a' } as const;
+  assert.equal(entryOf({ source: { ...source, hidden: true }, request }), 'world -> app1 80/tcp');
   assert.equal(entryOf({ source, reasonCode: DROP_HOST_POLICY_DENIED }), 'world -> host');
   assert.match(entryOf({ reasonCode: DROP_HOST_POLICY_DENIED }) ?? '', /^app3 -> /);
 });
@@ -121,4 +123,10 @@ test('all denials at an address without a name are one entry, whichever name the
   const idOf = (more: Partial<api.Flow>) =>
     toSighting({ ...drop, destination: OUTSIDE, ...more }, 'denied')?.id;
   assert.equal(idOf({ request: { kind: 'tls', serverName: 'b.example' } }), idOf({}));
+});
+
+test('a broadcast is one entry of its sender for all neighbours, and one of a receiver for all senders', () => {
+  const copy = { broadcast: true, protocol: 'UDP' };
+  assert.equal(entryOf({ ...copy, direction: 'egress' }), 'app3 -> broadcast 80/udp');
+  assert.equal(entryOf({ ...copy, direction: 'ingress' }), 'broadcast -> app1 80/udp');
 });

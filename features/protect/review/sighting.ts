@@ -8,7 +8,7 @@ import { type FlowKind, type Named, namedBy, privateRangeAround } from '../../..
 // past the index: it does not export the advice, which the page imports directly too
 import { addressText, askedName, isDnsName, lacksRule } from '../../../policy/advice/allowance.ts';
 import { hostEntity, isContainer, refusedName } from '../../../policy/advice/peers.ts';
-import { HIDDEN, INTERNET, isInInternet } from '../entries.ts';
+import { BROADCAST, HIDDEN, INTERNET, isInInternet } from '../entries.ts';
 import { type Member, selectorName } from '../protection.ts';
 
 export interface Sighting extends Pick<api.ReviewEntry, 'id' | 'kind' | 'client' | 'server' | 'port'> {
@@ -87,11 +87,19 @@ export function toSighting(flow: api.Flow, kind: Sighting['kind']): Sighting | u
   if (inside === undefined && flow.reasonCode === DROP_HOST_POLICY_DENIED)
     return withId({ kind, flow, client: WORLD, server: 'host', port: '' });
   const client = inside ?? outsideClient(flow);
+  if (flow.broadcast) return withId({ kind, flow, ...broadcastEnds(flow, client), port: portText(flow) });
   const name = refusedLookup(flow);
   if (name !== undefined) return withId({ kind, flow, client, server: name, port: LOOKUP });
   const server = insideName(flow.destination) ?? outsideName(flow);
   const detail = hasOtherName(flow) && isDnsName(server) ? 'other name' : '';
   return withId({ kind, flow, client, server, port: portText(flow) }, detail);
+}
+
+/** A sender has one entry for all its neighbours, and a receiver one for all senders. */
+function broadcastEnds(flow: api.Flow, client: string): Pick<Sighting, 'client' | 'server'> {
+  return flow.direction === 'egress'
+    ? { client, server: BROADCAST }
+    : { client: BROADCAST, server: insideName(flow.destination) ?? OTHERS };
 }
 
 /**
