@@ -364,7 +364,7 @@ paths:
   /v1/policy/suggestions:
     get:
       operationId: suggestPolicy
-      summary: Suggest rules that allow exactly the observed connections and requests
+      summary: Suggest rules that allow the observed connections and requests
       parameters:
         - { name: network, in: query, schema: { type: string }, description: Only containers on this network }
         - {
@@ -377,6 +377,10 @@ paths:
           in: query
           schema: { type: integer, minimum: 1, default: 3600, x-checks: { maximum: 31622400 } }
           description: Only connections that are open or began in the last seconds
+        - name: exact
+          in: query
+          schema: { type: boolean }
+          description: Leave out the entries that are wider than what was used
       responses:
         '200': { $ref: '#/components/responses/PolicySuggestions' }
         default: { $ref: '#/components/responses/Error' }

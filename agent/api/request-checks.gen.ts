@@ -387,6 +387,7 @@ export const REQUEST_CHECKS: Partial<Record<string, c.RequestChecks>> = {
       network: c.single(c.checked(c.text(0))),
       project: c.single(c.checked(c.text(0))),
       seconds: c.single(c.decimal(1, 31622400), { value: 3600 }),
+      exact: c.single(c.flag),
     },
   },
   suggestHostPolicy: {

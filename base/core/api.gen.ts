@@ -2279,7 +2279,7 @@ export interface Operations {
   };
   suggestPolicy: {
     id: undefined;
-    query: { network?: string; project?: string; seconds: number };
+    query: { network?: string; project?: string; seconds: number; exact?: boolean };
     body: undefined;
     result: PolicySuggestion[];
   };

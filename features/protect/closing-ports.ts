@@ -1,9 +1,9 @@
 /** Lists the published ports that enforcing closes, by the host's port numbers, which are those that the user knows. */
 import type { api } from '../../base/core/index.ts';
 import { parseItem, splitItem } from '../../policy/index.ts';
+import { portRanges } from '../suggest/index.ts';
 import { BROADCAST, hasPort, HIDDEN, isPing, NOTHING } from './entries.ts';
 import { listedSelector } from './gaps.ts';
-import { portRanges } from './port-ranges.ts';
 import { findScope, includes, type Line, type Protection, selectorName } from './protection.ts';
 
 const EVERYBODY = ['world', 'all'];

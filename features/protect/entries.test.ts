@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { compile, trace, type TraceQuery } from '../../policy/index.ts';
-import { isInInternet, isPublicPeer, toItems } from './entries.ts';
+import { toItems } from './entries.ts';
 
 /** Returns those of the connections, such as `20.0.0.1 443`, `20.0.0.1 ping` or `20.0.0.1 80 /a`, that the entries allow. */
 function allowed(entries: string[], ...connections: string[]): string[] {
@@ -18,7 +18,7 @@ function allowed(entries: string[], ...connections: string[]): string[] {
   });
 }
 
-test('internet allows the public IPv4 addresses, on its port if it has one', () => {
+test('internet allows the public addresses, on its port if it has one', () => {
   const connections = ['20.0.0.1 443', '20.0.0.1 22', '192.168.1.9 443', '2a00::1 443'];
   assert.deepEqual(allowed(['internet:443/tcp'], ...connections), ['20.0.0.1 443']);
   assert.deepEqual(allowed(['internet'], ...connections), ['20.0.0.1 443', '20.0.0.1 22']);
@@ -36,10 +36,6 @@ test('a path allows any query, and a method alone any path', () => {
   assert.deepEqual(allowed(['20.0.0.1:80 GET'], ...requests), requests);
 });
 
-test('a name and a private address are not public, and internet has no IPv6 while the site is not known', () => {
-  const peers = ['20.0.0.1', '[2a00::1]', '10.0.0.1', 'a.test'];
-  assert.deepEqual(
-    [peers.filter(isPublicPeer), peers.filter((peer) => isInInternet(peer))],
-    [peers.slice(0, 2), ['20.0.0.1']],
-  );
+test('a denial of the internet says nothing on DNS', () => {
+  assert.deepEqual(toItems(['internet'], 'egress', 'deny'), [{ toEntities: ['internet'] }]);
 });

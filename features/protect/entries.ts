@@ -7,21 +7,17 @@ import {
   denialsOfText,
   type Direction,
   type EgressItem,
-  internetHas,
   isPeerName,
-  isPublicAddress,
   ruleOfTexts,
   selectsName,
-  type Site,
   splitItem,
 } from '../../policy/index.ts';
-import { tryAddress } from '../../base/core/index.ts';
+import { hasPort } from '../suggest/index.ts';
 
-export const INTERNET = 'internet';
+export { ALL_LOOKUPS, hasPort, INTERNET, isDnsEntry, isInInternet, isInternet } from '../suggest/index.ts';
+
 export const HIDDEN = 'hidden';
 export const BROADCAST = 'broadcast';
-/** Allows the lookup of every name. A list with this entry has no DNS names, which would limit it to its own DNS servers. */
-export const ALL_LOOKUPS = 'world:53';
 /** Allows nothing, but records that a service is known. */
 export const NOTHING = 'none';
 
@@ -30,20 +26,6 @@ export const ANY_NAME = ` ${ANY_NAME_WORD}`;
 
 export const isUnchecked = (entry: string): boolean => entry.endsWith(ANY_NAME);
 export const isPing = (entry: string): boolean => splitItem(entry).protocol === 'icmp';
-export const isInternet = (entry: string): boolean => splitItem(entry).peer === INTERNET;
-/** Whether the peer of an entry is a DNS name, or a pattern of names. */
-export function isDnsEntry(entry: string): boolean {
-  const { peer } = splitItem(entry);
-  return peer === '*' || isPeerName(peer.replaceAll(/\*+/g, 'x'));
-}
-
-/** Whether an entry is for a port of a protocol, such as `tcp`. One without a port is for all. */
-export function hasPort(entry: string, port: number, protocol: string | undefined): boolean {
-  const written = splitItem(entry);
-  const [first = 0, last = first] = written.port?.split('-').map(Number) ?? [0, Infinity];
-  return first <= port && port <= last && [undefined, protocol].includes(written.protocol);
-}
-
 /** Whether an entry with a pattern of names or a range of ports allows all that another one does. */
 export function covers(wide: string, entry: string): boolean {
   const [outer, inner] = [splitItem(wide), splitItem(entry)];
@@ -56,17 +38,6 @@ export function covers(wide: string, entry: string): boolean {
 /** Whether an entry can cover others: it has a pattern, a range, or no protocol. */
 export const isWide = (entry: string): boolean =>
   /\*|:\d+-\d+\/\w+$/.test(entry) || !/\/[a-z]+( |$)/.test(entry);
-
-/** Whether a peer, such as `[2001:db8::1]`, is a public address. */
-export function isPublicPeer(peer: string): boolean {
-  const address = tryAddress(peer.replace(/^\[(.*)\]$/, '$1'));
-  return address !== undefined && isPublicAddress(address);
-}
-
-/** Whether allowing `internet` allows a peer. Without `site`, that is only known for IPv4. */
-export function isInInternet(peer: string, site: Site = []): boolean {
-  return isPublicPeer(peer) && internetHas(peer.replace(/^\[(.*)\]$/, '$1'), site);
-}
 
 /** Returns the items of a rule for these entries. Throws UserError POLICY_LABEL_INVALID. */
 export function toItems(

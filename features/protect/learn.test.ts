@@ -66,7 +66,7 @@ test('a service that only looks names up gets these, and not its whole DNS serve
     ]);
 });
 
-test('clients of the LAN open a port only to their range, unless the internet or a hidden client has used it too', () => {
+test('clients of the LAN open a port only to their range, unless the internet has used it too', () => {
   const from = (port: number, lan?: string): SeenConnection =>
     to('world', port, { direction: 'ingress', ...(lan && { lan }) });
   assert.deepEqual(
@@ -94,10 +94,7 @@ test('a service that finds mail servers by MX records may send to any, and one w
 });
 
 test('a service that may look up all names keeps the internet in place of further names', () => {
-  assert.deepEqual(learned([toName('a.test')], { known: ['allow world:53'] }), [
-    'internet:443/tcp',
-    'world:53',
-  ]);
+  assert.deepEqual(learned([toName('a.test')], { known: ['allow world:53'] }), ['internet:443/tcp']);
 });
 
 test('many private servers or many clients do not open the internet', () => {

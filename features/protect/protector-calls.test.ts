@@ -13,7 +13,7 @@ async function callsOf(site: Site, work: () => Promise<unknown>): Promise<string
 
 test('a change gives the full timeout only to a host whose release is unknown, and a review gives it to none', async () => {
   const site = new Site([]);
-  assert.deepEqual(site.calls, ['handle own entities', 'handle review']);
+  assert.deepEqual(site.calls, ['handle review']);
   const change = () => callsOf(site, () => site.protect('off'));
   site.hosts.set('two', () => Promise.reject(new Error('down')));
   assert.deepEqual(await callsOf(site, () => site.protector.review()), ['ask two briefly']);
@@ -72,4 +72,13 @@ test('a host with an earlier release prevents a decision, a revert, and otherPro
     site.policy.import([{ name: 'f', text }], { replaceAll: false }),
     /old cannot enforce/,
   );
+});
+
+test('a host of 0.5.0 prevents a rule with an entity that it does not know', async () => {
+  const site = new Site([]);
+  site.hosts.set('old', async () => ({ entries: [], members: [] }));
+  const importWith = (entity: string): Promise<unknown> =>
+    site.policy.import([{ name: 'f', text: `[{endpointSelector: {}, egress: [{toEntities: [${entity}]}]}]` }], { replaceAll: false });
+  await assert.rejects(importWith('internet'), /old cannot enforce/);
+  await assert.doesNotReject(importWith('world'));
 });

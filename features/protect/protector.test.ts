@@ -160,7 +160,7 @@ test('a client of very many servers gets the internet, but of the LAN only what 
     [...manyServers('torrent', 51), 'torrent nas.lan 445'],
     new Site(['torrent']),
   );
-  assert.deepEqual(entriesOf(site, 'torrent'), ['none', 'internet', 'world:53', '192.168.1.9:445/tcp']);
+  assert.deepEqual(entriesOf(site, 'torrent'), ['none', '192.168.1.9:445/tcp', 'internet']);
   const passing = ['torrent 198.51.100.77 1', 'torrent nas.lan 445'];
   const denied = [
     'torrent nas.lan 22',
@@ -188,8 +188,8 @@ test('a name that was only looked up stays resolvable, and a DNS server gets TCP
     lastSeen: Infinity,
   });
   await enforcedSite(['mail api.example 443', 'hole lists.example 443'], site);
-  assert.deepEqual(entriesOf(site, 'mail'), ['none', 'mx.example:53/udp', 'api.example:443/tcp']);
-  assert.deepEqual(entriesOf(site, 'hole'), ['host:53/udp', 'host:53/tcp', 'internet:443/tcp', 'world:53']);
+  assert.deepEqual(entriesOf(site, 'mail'), ['none', 'api.example:443/tcp', 'mx.example:53/udp']);
+  assert.deepEqual(entriesOf(site, 'hole'), ['host:53/tcp', 'host:53/udp', 'internet:443/tcp', 'world:53']);
 });
 
 test('a client of another DNS server keeps its names, unless it takes addresses from there', async () => {
@@ -207,8 +207,8 @@ test('a client of another DNS server keeps its names, unless it takes addresses 
   await enforcedSite(['other api.example 443', 'addresses api.example 443'], site);
   assert.deepEqual(entriesOf(site, 'other'), [
     'none',
-    '192.0.2.53:53/udp',
     '192.0.2.53:53/tcp',
+    '192.0.2.53:53/udp',
     'api.example:443/tcp',
   ]);
   assert.deepEqual(entriesOf(site, 'addresses'), ['none', 'internet:443/tcp', 'world:53']);

@@ -18,8 +18,10 @@ import {
 } from '../../base/core/index.ts';
 import { PEER_CHANNEL_PORT } from '../../cluster/index.ts';
 import { findNetwork } from '../../network/service/index.ts';
+import type { Site } from '../../policy/index.ts';
 import type { Lookup } from './looked-up.ts';
 import { type ObservationQuery, type Observations, collectObservations } from './observations.ts';
+import { MIN_PORTS } from './port-ranges.ts';
 import type { SuggestSources } from './sources.ts';
 import { suggestionsFor } from './suggestions.ts';
 import type { Named, SeenConnection } from '../../observe/index.ts';
@@ -30,6 +32,8 @@ const ANSWER_MS = 5_000;
 
 export interface SuggestionQuery extends ObservationQuery {
   project?: string | undefined;
+  /** Whether the user has declined the wider entries. */
+  isExact?: boolean | undefined;
 }
 
 /**
@@ -42,7 +46,19 @@ export async function collectSuggestions(
 ): Promise<api.PolicySuggestion[]> {
   const network = query.network === undefined ? undefined : findNetwork(sources.networks, query.network).name;
   const { seen, ...scope } = await collectSeen(sources, query.seconds);
-  return inTurns(suggestionsFor(seen, { ...scope, network, project: query.project }));
+  const { project, isExact } = query;
+  const listed = isExact !== true && mayHaveRange(seen) ? ((await sources.listContainers?.()) ?? []) : [];
+  const portsOf = ({ subject, isService, project: own }: Named): api.ContainerPort[] =>
+    listed.flatMap((each) =>
+      (isService ? each.service === subject && each.project === own : each.name === subject) ? each.ports : [],
+    );
+  return inTurns(suggestionsFor(seen, { ...scope, network, project, isExact, portsOf }));
+}
+
+/** Whether outside clients have used enough ports for a range. Listing the containers asks Docker on all hosts. */
+function mayHaveRange(seen: readonly SeenConnection[]): boolean {
+  const ofOutside = seen.filter(({ direction, other }) => direction === 'ingress' && other === undefined);
+  return new Set(ofOutside.map(({ port }) => port)).size >= MIN_PORTS;
 }
 
 /** What has worked on all hosts in some time. */
@@ -50,6 +66,8 @@ export interface Seen {
   seen: SeenConnection[];
   running: Named[];
   lookups: Lookup[];
+  /** The IPv6 prefixes of the sites of all hosts. */
+  site?: Site;
   hasEarlierRelease: boolean;
   /** For how many seconds the records of all hosts go back. */
   coveredSeconds: number;
@@ -79,6 +97,7 @@ export async function collectSeen(
     seen,
     running: all.flatMap(({ running }) => running),
     lookups: all.flatMap(({ lookups = [] }) => lookups),
+    site: [...new Set(all.flatMap(({ site = [] }) => site))],
     hasEarlierRelease: all.some(({ coverage }) => coverage === undefined),
     coveredSeconds: Math.min(...all.map(({ coverage }) => coverage?.seconds ?? 0)),
   };

@@ -27,6 +27,7 @@ import { hostFirewallSubsystem, hostFlowsSubsystem } from '../firewall/feature.t
 import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
 import { serversAt } from '../names/index.ts';
 import { multiHostSubsystem } from '../multi-host/feature.ts';
+import { psSubsystem } from '../ps/feature.ts';
 import { collectObservedTimes, collectSeen, collectSuggestions, type Tolerance } from './all-hosts.ts';
 import { endNameSources, namesNow } from './end-names.ts';
 import { endsOfCopy, endsOfQuery, endsOfRequest, nameEnds } from './ends.ts';
@@ -144,6 +145,7 @@ export const suggestionsSubsystem = defineSubsystem({
     hostFirewallSubsystem,
     hostFlowsSubsystem,
     lookedUpSubsystem,
+    psSubsystem,
   ],
   open: (inputs) => {
     const ends = endNameSources(inputs);
@@ -156,9 +158,10 @@ export const suggestionsSubsystem = defineSubsystem({
       listOpen: () => openConnections(inputs),
     });
     inputs.observer.set((query) => collectObservations(inputs, query as ObservationQuery));
+    const listContainers = async (): Promise<api.ListedContainer[]> => (await inputs.ps.list()).containers;
     const routes: Routes = {
-      suggestPolicy: async ({ query: { network, project, seconds }, response }) =>
-        respondInTurns(response, await collectSuggestions(inputs, { network, project, seconds })),
+      suggestPolicy: async ({ query: { network, project, seconds, exact }, response }) =>
+        respondInTurns(response, await collectSuggestions({ ...inputs, listContainers }, { network, project, seconds, isExact: exact })),
       suggestHostPolicy: ({ query }) => suggestForHost(inputs, query.seconds),
       getSuggestionCoverage: () => collectObservedTimes(inputs),
     };

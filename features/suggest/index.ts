@@ -1,5 +1,5 @@
 /**
- * Suggests rules that allow exactly the connections and requests that the hosts have seen (`weir policy suggest`). It
+ * Learns rules from the connections and requests that the hosts have seen, and suggests them (`weir policy suggest`). It
  * reads the agent's state through the interfaces of sources.ts, and changes nothing.
  *
  * `nameEnds`, `endsOfQuery` and `endsOfRequest` name the ends of a flow as rules would, while its containers still exist.
@@ -8,6 +8,8 @@
  */
 export { collectSuggestions, type Seen, type Tolerance } from './all-hosts.ts';
 export { exactPeer, serviceId } from './peers.ts';
-export { suggestionsFor } from './suggestions.ts';
+export { ALL_LOOKUPS, hasPort, INTERNET, isDnsEntry, isInInternet, isInternet } from './entry-kinds.ts';
+export { learnServices } from './learner.ts';
+export { findRanges, MIN_PORTS, portRanges } from './port-ranges.ts';
 export { type ObservationQuery } from './observations.ts';
 export type { NameSources, ObservationSources, SuggestSources } from './sources.ts';

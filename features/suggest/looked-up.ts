@@ -4,8 +4,8 @@
  *
  * Once a container's rules list a name, it can resolve only the listed names. Its connections reveal most of the names
  * that it needs, but not all. A connection to `shop.example.com:443` goes to a container if that name leads to a
- * published port of this host. And a mail server queries MX records of names that it never connects to. Names of the
- * first kind are added to the suggestion, and those of the second kind are listed in a note.
+ * published port of this host. And a mail server queries MX records of names that it never connects to. Both
+ * kinds get an entry for the lookup alone.
  */
 import { UDP } from '../../base/core/index.ts';
 import type { Named, SeenConnection } from '../../observe/index.ts';

@@ -25,9 +25,8 @@ const QUERIES: SeenConnection[] = [
   { ...DNS, direction: 'ingress', protocol: 17, port: 53, peer: 'web', other: WEB, lastSeen: NOW },
 ];
 
-/** Suggests rules for connections, and for answers in the form `NAME ADDRESS [SERVER]`. */
-function suggest(connections: SeenConnection[], answers: string[]): Record<string, api.PolicySuggestion> {
-  const seen = [...connections];
+/** Suggests rules for connections, and for answers in the form `NAME ADDRESS [SERVER]`, whose records it adds to `seen`. */
+function suggest(seen: SeenConnection[], answers: string[]): Record<string, api.PolicySuggestion> {
   const flows = new LookupFlows({
     isContainer: (address) => address.startsWith('10.'),
     isHost: (address) => address === HOST,
@@ -50,27 +49,27 @@ const ANSWERS = [
   'mx.example 198.51.100.2',
 ];
 
-test('beside a DNS name, a suggestion keeps the names that lead to this host, and lets the host ask the server', () => {
-  const { web, dns } = suggest(
-    [...QUERIES, egress('api.example', 443)],
-    [...ANSWERS, 'api.example 198.51.100.1 203.0.113.53'],
-  );
-  assert.deepEqual(web?.egress, ['api.example:443', 'app.lan:53/udp', 'public.example:53/udp']);
-  assert.deepEqual(dns?.ingress, ['host:53/udp', 'web:53/udp']);
-  assert.match(
-    web.notes!.join('\n'),
-    /^it has looked up mx\.example without.*\nit has asked 203\.0\.113\.53,[^\n]*$/,
-  );
+test('beside a DNS name, a suggestion keeps the other names that were looked up, and lets the host ask the server', () => {
+  const { web, dns } = suggest([...QUERIES, egress('api.example', 443)], ANSWERS);
+  assert.deepEqual(web?.egress, ['api.example:443', 'app.lan:53/udp', 'mx.example:53/udp', 'public.example:53/udp']);
+  assert.deepEqual(dns?.ingress, ['host:53/tcp', 'host:53/udp', 'web:53/tcp', 'web:53/udp']);
+});
+
+test('a container that asks another container than its DNS server gets a note', () => {
+  const { web } = suggest([egress('api.example', 443)], ['api.example 198.51.100.1 10.0.0.54']);
+  assert.match(web!.notes!.join(), /^it has asked 10\.0\.0\.54,/);
 });
 
 test('without a DNS name among its connections, a container may ask its server for every name, and needs no note', () => {
-  const { web, dns } = suggest(QUERIES, ANSWERS);
-  assert.deepEqual([web?.egress, web?.notes, dns?.ingress], [['dns:53/udp'], undefined, ['web:53/udp']]);
+  const { web, dns } = suggest([...QUERIES], ANSWERS);
+  assert.deepEqual(
+    [web?.egress, web?.notes, dns?.ingress],
+    [['dns:53/tcp', 'dns:53/udp'], undefined, ['web:53/tcp', 'web:53/udp']],
+  );
 });
 
 test('a container cannot fill the history with names that lead to this host', () => {
-  const answers = Array.from({ length: 100 }, (_, at) => `n${at}.example ${HOST}`);
-  const { web } = suggest([egress('api.example', 443)], answers);
-  assert.equal(web?.egress.length, 33);
-  assert.match(web.notes!.join(), /and 65 more/);
+  const history: SeenConnection[] = [];
+  suggest(history, Array.from({ length: 100 }, (_, at) => `n${at}.example ${HOST}`));
+  assert.equal(history.length, 32);
 });

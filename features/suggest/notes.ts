@@ -8,7 +8,7 @@
  */
 import { isGeneratedName, type Named, type SeenConnection } from '../../observe/index.ts';
 import type { Lookup } from './looked-up.ts';
-import { DNS_PORT, isUnnamed, listsNames } from './lookups.ts';
+import { DNS_PORT, isUnnamed } from './lookups.ts';
 
 /** The most names that a note lists. */
 const LISTED = 3;
@@ -40,30 +40,23 @@ export function notesOn(own: readonly SeenConnection[], gone: readonly string[])
 }
 
 /**
- * Returns notes on the lookups that will stop working: a container whose rules list names can resolve only those, and
- * only with its own DNS servers. `isSuggested` returns whether a container gets a suggestion too.
+ * Returns notes on the lookups that will stop working for a container whose rules list names: it can resolve those only
+ * with its own DNS servers. `isSuggested` returns whether a container gets a suggestion too.
  */
 export function lookupNotes(
   own: readonly SeenConnection[],
   lookups: readonly Lookup[],
   isSuggested: (container: Named) => boolean,
 ): string[] {
-  if (!listsNames(own)) return [];
   const egress = own.filter(({ direction }) => direction === 'egress');
-  const listed = new Set(egress.map(({ peer }) => peer));
-  const names = lookups.flatMap(({ text, isServer }) => (isServer || listed.has(text) ? [] : text));
-  const foreign = lookups.flatMap(({ text, isServer }) => (isServer ? text : []));
+  const listed = new Set(egress.flatMap(({ foreignAnswer, peer }) => (foreignAnswer ? peer.replaceAll(/[[\]]/g, '') : [])));
+  const foreign = lookups.flatMap(({ text, isServer }) => (isServer && !listed.has(text) ? text : []));
   const servers = egress.flatMap(({ other, port }) =>
     port === DNS_PORT && other !== undefined && !isSuggested(other) ? other.subject : [],
   );
   const note = (texts: string[], rest: (list: string) => string): string[] =>
     texts.length === 0 ? [] : [rest(joinTexts(texts))];
   return [
-    ...note(
-      names,
-      (list) =>
-        `it has looked up ${list} without a connection there; to keep such a name, add NAME:53/udp to its weir.egress`,
-    ),
     ...note(
       foreign,
       (list) =>

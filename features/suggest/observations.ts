@@ -6,7 +6,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type api, flatMapInSteps, inTurns, SCTP, TCP, UDP } from '../../base/core/index.ts';
 import { mayBePrivate, type Named, namedBy, type SeenConnection } from '../../observe/index.ts';
-import { isOutside } from '../../policy/index.ts';
+import { isOutside, type Site } from '../../policy/index.ts';
 import { endNameSources, namesNow } from './end-names.ts';
 import { nameEnds } from './ends.ts';
 import type { Lookup } from './looked-up.ts';
@@ -29,6 +29,8 @@ export interface Observations {
   /** Connections from other hosts to which rules on requests have applied. */
   checked?: SeenConnection[];
   lookups?: Lookup[];
+  /** The IPv6 prefixes that `internet` leaves out on this host. */
+  site?: Site;
   /** The covered time, as durations instead of dates, because the clocks of hosts may differ. */
   coverage?: Omit<api.ObservedTime, 'node'>;
 }
@@ -59,6 +61,7 @@ export async function collectObservations(
     running: running.filter(isWanted),
     checked,
     coverage,
+    site: datapath.enforcement.context.site?.() ?? [],
     ...(lookedUp && { lookups: lookedUp.since(since) }),
   };
 }

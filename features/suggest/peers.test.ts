@@ -32,12 +32,12 @@ function selectorsFor(other: Named): unknown {
 }
 
 test('a container of another cluster is suggested with that cluster', () => {
-  assert.deepEqual(suggestionFor(OF_US, [service('api', 'shop')])?.egress, ['api@us:53/udp']);
+  assert.deepEqual(suggestionFor(OF_US, [service('api', 'shop')])?.egress, ['api@us:53/tcp', 'api@us:53/udp']);
   assert.deepEqual(selectorsFor(OF_US), [{ matchLabels: { ...OF_US.selector, 'weir:cluster': 'us' } }]);
 });
 
 test('a suggestion does not also allow a project with the name of the cluster', () => {
-  assert.deepEqual(suggestionFor(OF_US, [service('api', 'us')])?.egress, ['weir:cluster=us+api@shop:53/udp']);
+  assert.deepEqual(suggestionFor(OF_US, [service('api', 'us')])?.egress, ['weir:cluster=us+api@shop:53/tcp', 'weir:cluster=us+api@shop:53/udp']);
 });
 
 test('the rule for a service of a project does not name a cluster', () => {
@@ -47,6 +47,7 @@ test('the rule for a service of a project does not name a cluster', () => {
 
 test('names that another cluster has chosen add no peers to a suggestion', () => {
   assert.deepEqual(suggestionFor(service('x, world, y', 'shop', 'weir:cluster=us'))?.egress, [
+    'one@us:53/tcp',
     'one@us:53/udp',
   ]);
   assert.equal(isWritable(namedBy('x, all, y', ['weir:cluster=us'])), false);

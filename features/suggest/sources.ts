@@ -4,6 +4,7 @@
  * records (`ObservationSources`), to collect those of all hosts (`SuggestSources`), and to suggest the rule of the
  * host's firewall (`HostSources`).
  */
+import type { api } from '../../base/core/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import type { Networks } from '../../network/endpoint/index.ts';
@@ -27,6 +28,8 @@ export interface ObservationSources extends NameSources {
 
 export interface SuggestSources extends ObservationSources {
   config: { nodeName: string };
+  /** Returns the containers of all hosts with their published ports. */
+  listContainers?: () => Promise<api.ListedContainer[]>;
   networks: Pick<Networks, 'list'>;
   /** The cluster; undefined on a single host. */
   cluster: Pick<Cluster, 'nodes'> | undefined;

@@ -71,14 +71,14 @@ test('suggests one rule for each service, for which the labels are valid', () =>
     suggestions.map(({ name, ingress, egress }) => [name, ingress, egress]),
     [
       ['api', ['world:80'], ['api.example.com:443', 'db:5432']],
-      ['bot', [], ['192.0.2.53:53/udp']],
+      ['bot', [], ['192.0.2.53:53/tcp', '192.0.2.53:53/udp']],
     ],
   );
   assert.deepEqual(suggestions[1]?.rule, {
     labels: ['suggested=bot', 'container=bot'],
     endpointSelector: { matchLabels: { 'weir:name': 'bot' } },
     ingress: [{ fromEntities: ['none'] }],
-    egress: [{ toCIDR: ['192.0.2.53/32'], toPorts: [{ ports: [{ port: '53', protocol: 'UDP' }] }] }],
+    egress: ['TCP', 'UDP'].map((protocol) => ({ toCIDR: ['192.0.2.53/32'], toPorts: [{ ports: [{ port: '53', protocol }] }] })),
   });
   assert.deepEqual(
     atOnce(suggestionsFor)(all, { network: 'lab' }).map(({ name }) => name),
@@ -206,8 +206,8 @@ test('suggests rules for both ends of a DNS query that the agent has forwarded',
       ({ name, ingress, egress }) => `${name} <${ingress.join()} >${egress.join()}`,
     );
   };
-  assert.deepEqual(suggested('10.0.0.3', 300), ['bot < >db:53/udp', 'db <bot:53/udp >']);
-  assert.deepEqual(suggested('198.51.100.1', 2), ['bot < >198.51.100.1:53/udp']);
+  assert.deepEqual(suggested('10.0.0.3', 300), ['bot < >db:53/tcp,db:53/udp', 'db <bot:53/tcp,bot:53/udp >']);
+  assert.deepEqual(suggested('198.51.100.1', 2), ['bot < >198.51.100.1:53/tcp,198.51.100.1:53/udp']);
 });
 
 test('a peer with a generated name is left out once it has ended, and a note says so', () => {

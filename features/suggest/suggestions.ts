@@ -1,76 +1,33 @@
 /**
- * The core of `weir policy suggest`: turns recorded connections and requests into rules that allow exactly these, so
- * that a user need not write them by hand. Each container or service gets its labels `weir.ingress` and `weir.egress`,
- * which are lists of "items" of the form PEER:PORT, and the same rule for a policy file.
- *
- * The records of all hosts are grouped by service, or by container if it has none. In each direction, the connections
- * with the same peer and port become one item, with their requests if any were seen. Two things need care. Containers
- * with generated names that have stopped are left out, because no rule could match their next run. And a DNS name in a
- * rule changes how all of the container's queries travel, so items for DNS are added or removed (lookups.ts).
- *
- * For example, `web` has connected to `db` on TCP port 5432, and has resolved and reached `api.example.com` on port
- * 443. It gets the egress items `api.example.com:443` and `db:5432`, and none for port 53, because the name allows its
- * own query. `db` gets the ingress item `web:5432`.
+ * Writes what learner.ts has learned as the suggestions of `weir policy suggest`. Each container or service gets its labels
+ * `weir.ingress` and `weir.egress`, which are lists of "items" of the form PEER:PORT, and the same rule for a policy file.
  */
-import { type api, eachInSteps, filterInSteps, SCTP, type Steps, UDP } from '../../base/core/index.ts';
+import { type api, filterInSteps, type Steps } from '../../base/core/index.ts';
 import { isPod, type Named, type SeenConnection } from '../../observe/index.ts';
 import { type Rule, ruleOfTexts, STACK_LABEL } from '../../policy/index.ts';
-import type { Lookup } from './looked-up.ts';
-import { DNS_PORT, listsNames, withForwardedQueries, withUnseenLookups } from './lookups.ts';
-import { goneAmong, lookupNotes, notesOn } from './notes.ts';
-import { clearPeers, exactPeer, serviceId, shortPeer } from './peers.ts';
-import { toLabelItems, type RequestRules, toRequestRules } from './requests.ts';
+import { type Item, type LearnedService, type Learning, learnServices, type Lists, type PeerText } from './learner.ts';
+import { clearPeers, exactPeer, shortPeer } from './peers.ts';
+import { toLabelItems } from './requests.ts';
 
-const SUFFIX: Record<number, string> = { [UDP]: '/udp', [SCTP]: '/sctp' };
-
-/** A peer with its port, as in a label, and the requests to it. */
-type Item = [text: string, requests: RequestRules | undefined];
-
-type PeerText = (peer: Named, own: Named) => string;
-
-/**
- * Removes the connections that other items of the same direction make unnecessary. A name in a label allows its own DNS
- * queries, so port 53 then needs no item. Without any name, port 53 stays and allows queries for all names.
- */
-function neededAmong(connections: readonly SeenConnection[]): SeenConnection[] {
-  if (!listsNames(connections)) return connections.filter(({ isLookup }) => isLookup !== true);
-  const others = connections.filter(({ port }) => port !== DNS_PORT);
-  const listed = new Set(others.map(({ peer }) => peer));
-  return [...others, ...connections.filter(({ isLookup, peer }) => isLookup === true && !listed.has(peer))];
-}
-
-/** Returns the items of one direction. UDP and SCTP ports get a suffix, and TCP ports get none. */
-function toItems(connections: readonly SeenConnection[], peerText: PeerText): Item[] {
-  const groups = new Map<string, SeenConnection[]>();
-  for (const each of neededAmong(connections)) {
-    const text = `${each.other ? peerText(each.other, each) : each.peer}:${each.port}${SUFFIX[each.protocol] ?? ''}`;
-    (groups.get(text) ?? groups.set(text, []).get(text)!).push(each);
-  }
-  return [...groups.keys()].toSorted().map((text) => [text, toRequestRules(groups.get(text)!)]);
-}
+const DIRECTIONS = ['ingress', 'egress'] as const;
 
 /** Returns the rule that labels with these items would declare. It also has the requests that a label cannot express. */
-function toRule(selector: Named['selector'], items: Record<SeenConnection['direction'], Item[]>): Rule {
-  const textOf = (list: Item[]): string =>
-    list.map(([text]) => (/\d$/.test(text) ? `${text}/tcp` : text)).join() || 'none';
-  const rule = ruleOfTexts(selector, { ingress: textOf(items.ingress), egress: textOf(items.egress) });
-  for (const direction of ['ingress', 'egress'] as const)
-    for (const [at, [, requests]] of items[direction].entries()) {
+function toRule(selector: Named['selector'], lists: Lists): Rule {
+  const textOf = (list: Item[]): string => list.map(({ text }) => text).join() || 'none';
+  const rule = ruleOfTexts(selector, { ingress: textOf(lists.ingress), egress: textOf(lists.egress) });
+  for (const direction of DIRECTIONS)
+    for (const [at, { requests }] of lists[direction].entries()) {
       const [ports] = rule[direction]?.[at]?.toPorts ?? [];
       if (ports !== undefined && requests !== undefined) ports.rules = requests;
     }
   return rule;
 }
 
-export interface SuggestionScope {
+export interface SuggestionScope extends Pick<Learning, 'running' | 'lookups' | 'site' | 'isExact' | 'portsOf'> {
   network?: string | undefined;
   project?: string | undefined;
-  running?: readonly Named[];
-  lookups?: readonly Lookup[];
   /** Set if a host would refuse labels with a project or a network in a peer. */
   hasEarlierRelease?: boolean;
-  /** Writes a peer that is a container. Default: its shortest clear form. */
-  peerText?: PeerText;
 }
 
 /**
@@ -80,7 +37,7 @@ export interface SuggestionScope {
  */
 export function* suggestionsFor(
   seen: readonly SeenConnection[],
-  { network, project, running = [], lookups = [], ...form }: SuggestionScope = {},
+  { network, project, running = [], hasEarlierRelease, ...learning }: SuggestionScope = {},
 ): Steps<api.PolicySuggestion[]> {
   const isWanted = (each: Named): boolean =>
     !isPod(each) &&
@@ -88,70 +45,40 @@ export function* suggestionsFor(
     (project === undefined || each.project === project);
   const found = yield* filterInSteps(seen, isWanted);
   const others = found.length > 0 && (network ?? project) !== undefined ? running.filter(isWanted) : [];
-  const peerText =
-    form.peerText ?? (form.hasEarlierRelease ? shortPeer : yield* clearPeers([...running, ...seen]));
-  const isGone = goneAmong(running);
-  const groups = new Map(
-    others.map((each) => [serviceId(each), { named: each, own: [] as SeenConnection[] }]),
-  );
-  yield* eachInSteps(found, (each) => {
-    const id = serviceId(each);
-    (groups.get(id) ?? groups.set(id, { named: each, own: [] }).get(id)!).own.push(each);
-  });
-  const forwarded = yield* clientsWithNames(seen);
+  const peerText = hasEarlierRelease ? shortPeer : yield* clearPeers([...running, ...seen]);
   const suggestions: api.PolicySuggestion[] = [];
-  for (const [id, { named, own }] of groups) {
-    if (isGone(named)) continue;
-    const withoutGonePeers = own.filter(({ other }) => other === undefined || !isGone(other));
-    const kept = withForwardedQueries(withUnseenLookups(withoutGonePeers), (each) =>
-      forwarded.has(serviceId(each)),
-    );
-    const gone = own.flatMap(({ other }) => (other && isGone(other) ? other.subject : []));
-    const ownLookups = lookups.filter(({ client }) => client === id);
-    const notes = [...notesOn(kept, gone), ...lookupNotes(kept, ownLookups, isWanted)];
-    suggestions.push({ ...suggestionFor(named, kept, peerText), ...(notes.length > 0 && { notes }) });
+  for (const service of yield* learnServices(seen, { ...learning, isWanted, others, running })) {
+    suggestions.push(suggestionFor(service, peerText));
     yield;
   }
   return suggestions.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Returns the `serviceId` of each container whose suggestion lists DNS names. */
-function* clientsWithNames(seen: readonly SeenConnection[]): Steps<Set<string>> {
-  const byClient = new Map<string, SeenConnection[]>();
-  yield* eachInSteps(seen, (each) => {
-    const id = serviceId(each);
-    (byClient.get(id) ?? byClient.set(id, []).get(id)!).push(each);
-  });
-  return new Set(yield* filterInSteps(byClient.keys(), (client) => listsNames(byClient.get(client)!)));
+/** A TCP port gets no suffix, except beside the same port of UDP for DNS, and in a wider item, which must allow no more than it says. */
+function labelItems({ text, reason, requests }: Item): string[] {
+  return toLabelItems(reason === undefined ? text.replace(/(?<!:53)\/tcp$/, '') : text, requests);
 }
 
-function suggestionFor(
-  { subject, isService, project, selector }: Named,
-  own: readonly SeenConnection[],
-  peerText: PeerText,
-): api.PolicySuggestion {
-  const itemsBy = (text: PeerText): Record<SeenConnection['direction'], Item[]> => ({
-    ingress: toItems(
-      own.filter(({ direction }) => direction === 'ingress'),
-      text,
-    ),
-    egress: toItems(
-      own.filter(({ direction }) => direction === 'egress'),
-      text,
-    ),
-  });
-  const { ingress, egress } = itemsBy(peerText);
+function suggestionFor({ named, lists, ...service }: LearnedService, peerText: PeerText): api.PolicySuggestion {
+  const { subject, isService, project, selector } = named;
+  const { ingress, egress, offers } = lists(peerText);
   // Use the service's name as in the stack file, without the stack's prefix.
   const name = STACK_LABEL in selector ? subject.replace(`${project}_`, '') : subject;
   // With these labels, importing a later suggestion replaces this rule.
   const labels = [`suggested=${project ?? name}`, `${isService ? 'service' : 'container'}=${name}`];
+  const notes = [
+    ...[...ingress, ...egress].flatMap(({ text, reason }) => (reason ? `${text} is wider than what was used: ${reason}` : [])),
+    ...Array.from(offers, ([text, reason]) => `${reason}; to allow them all, add ${text} to its weir.egress`),
+    ...service.notes,
+  ];
   return {
     name,
     isService,
     ...(project !== undefined && { project }),
-    ingress: ingress.flatMap((item) => toLabelItems(...item)),
-    egress: egress.flatMap((item) => toLabelItems(...item)),
+    ingress: ingress.flatMap(labelItems),
+    egress: egress.flatMap(labelItems),
     // The rule for a policy file always has the exact form of each peer, even where the label has the short one.
-    rule: { labels, ...toRule(selector, itemsBy(exactPeer)) },
+    rule: { labels, ...toRule(selector, lists(exactPeer)) },
+    ...(notes.length > 0 && { notes }),
   };
 }

@@ -4,6 +4,7 @@
  */
 import { BlockList, isIPv6 } from 'node:net';
 import { isNameOf } from '../requests/random-requests.test-support.ts';
+import { isPublicAddress } from './public-address.ts';
 import type { CidrRange, EgressItem, IcmpRule, IngressItem, LabelSelector, PortRule, Rule } from '../rule.ts';
 
 type ModelReserved = 'host' | 'world' | 'remote-node' | 'health' | 'unmanaged' | 'kube-apiserver' | 'ingress';
@@ -283,6 +284,7 @@ function isEntity(entity: string, peer: ModelPeer): boolean {
   if (entity === 'cluster') return !isOutside(peer);
   if (entity === 'world-ipv4') return peer.kind === 'address' && !isIPv6(peer.address);
   if (entity === 'world-ipv6') return peer.kind === 'address' && isIPv6(peer.address);
+  if (entity === 'internet') return peer.kind === 'address' && !isIPv6(peer.address) && isPublicAddress(peer.address);
   return entity === name;
 }
 

@@ -71,20 +71,20 @@ test('protect turns it on, and ps shows what holds', async (host) => {
   await assert.rejects(host.weir('bridges', 'release'), /the agent runs/);
 });
 
-test('a client that Docker hides is learned and reviewed as world, and a cut holds', async (host) => {
+test('a client that Docker hides is learned and reviewed as hidden, and a cut holds', async (host) => {
   await fetches(host, WEB, 'db');
   await eventually(() => fromHost(host, 8080));
-  await entryId(host, 'new world shop/web 80/tcp');
+  await entryId(host, 'new hidden shop/web 80/tcp');
   assert.match(
     await host.weir('protect', 'shop', '--enforce', '--yes'),
-    /shop\/web +ingress +world:80\/tcp\n +egress +db@shop:80[^]*Note: shop-web-1 \(world:80.*127.0.0.1/,
+    /shop\/web +ingress +hidden:80\/tcp\n +egress +db@shop:80/,
   );
   const { containers } = await host.weirJson<api.ContainerList>('ps');
   assert.ok(Date.parse(containers.find(({ name }) => name === WEB)?.startedAt ?? '') > 0);
   assert.ok(await isDenied(host, WEB, db, 81));
   assert.equal((await statusOf(host)).components['protect']!.state, 'ok');
   await assert.rejects(fromHost(host, 8081));
-  await decide(host, 'allow', 'denied world shop/web 81/tcp');
+  await decide(host, 'allow', 'denied hidden shop/web 81/tcp');
   await eventually(() => fromHost(host, 8081));
   await host.weir('cut', DB);
   assert.ok(await isDenied(host, WEB, db));

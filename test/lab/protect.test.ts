@@ -191,8 +191,8 @@ test('names keep resolving through the published port of a DNS container, and at
   await eventually(async () => assert.match(await ask('new.example'), /^Name:/m));
 });
 
-test('`internet` opens no IPv6 network of the site, whether routed or added later', async (host) => {
-  const [router, seen, routed, later] = ['2001:db8:1::2', '2001:db8:2::1', '2001:db8:2::2', '2001:db8:9::2'];
+test('`internet` opens IPv6, but no network of the site, whether routed or added later', async (host) => {
+  const [router, seen, routed, later] = ['2001:db8:1::2', '2001:db8:2::1', '2001:db8:1:2::2', '2001:db8:9::2'];
   const add = (address: string): string[] => [
     'ip',
     'address',
@@ -215,6 +215,10 @@ test('`internet` opens no IPv6 network of the site, whether routed or added late
   await protect(host, { action: 'enforce', names: ['crawler'] });
   await host.run(add('2001:db8:9::1'));
   await fetches(host, 'crawler', `http://[${seen}]:8000`, '203.0.113.250:8000');
+  await eventually(async () => {
+    const probe = await host.attemptIn('crawler', 'curl', '-s', '-m', '1', `http://[${later}]:8000`);
+    assert.notEqual(probe.code, 0);
+  });
   for (const address of [ROUTER, router, routed, later])
     assert.ok(await isDropped(host, 'crawler', address, 8000), address);
   await decide(host, 'allow', `denied crawler [${routed}] 8000/tcp`);

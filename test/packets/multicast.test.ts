@@ -1,11 +1,12 @@
 /** Broadcast and multicast between containers. The copies leave by real devices, where to_container handles them. */
 import assert from 'node:assert/strict';
+import { PEER_BROADCAST } from '../../policy/index.ts';
 import { createSocket } from 'node:dgram';
 import type { RemoteInfo } from 'node:dgram';
 import { once } from 'node:events';
 import { after, before, test } from 'node:test';
 import { writeSysctl } from '../../base/kernel/index.ts';
-import { DropReason, ObservationPoint, TraceLevel } from '../../bpf/index.ts';
+import { DropReason, CtState, ObservationPoint, TraceLevel } from '../../bpf/index.ts';
 import type { Event } from '../../bpf/index.ts';
 import { CASTS, client, db, ROLES, stranger, web } from '../support/cast.ts';
 import type { Role } from '../support/cast.ts';
@@ -107,6 +108,25 @@ for (const cast of CASTS) {
       drops.map((event) => [describeEvent(event), event.destination]),
       [[`drop ${DropReason.DROP_POLICY} ingress`, near]],
     );
+  });
+
+  test(`${family}: an entry for broadcast allows the copies at both ends, and no datagram to one container`, () => {
+    reset(web, client, stranger);
+    const entries = [{ peer: PEER_BROADCAST }];
+    rig.policy([...selecting(web.identity, 'egress', entries), ...selecting(client.identity, 'ingress', entries)]);
+    assert.deepEqual(receivers(send(toGroup)), [near, far]);
+    const direct = packetFrom(web, far).udp({ sourcePort: 5000, destinationPort: 5353 });
+    assert.equal(rig.send('from_container', web.name, direct.bytes()).action, SHOT);
+  });
+
+  test(`${family}: a stream of allowed copies is reported only now and then`, () => {
+    reset(web, client);
+    const packet = toGroup.udp({ destinationPort: family === 'IPv4' ? 6004 : 6006 });
+    const counts = Array.from({ length: 20 }, () =>
+      send(packet).filter(({ type, ctState }) => type === 5 && ctState === CtState.CT_COPY).length,
+    );
+    assert.equal(counts[0], 2);
+    assert.ok(counts.filter((count) => count === 0).length >= 10, counts.join());
   });
 
   test(`${family}: a copy opens no connection, so the reply needs a policy that allows it`, () => {

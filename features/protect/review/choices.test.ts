@@ -247,3 +247,15 @@ test('a request to an address gets no entry for any name, and a plain denial at 
   site.connect(DB_WEB);
   assert.equal((await site.entries()).get(`denied ${DB_WEB}/tcp`)?.denies?.[0]?.action, 'deny');
 });
+
+test('a denied broadcast is allowed for its sender and its receiver, and denied only for its sender', async () => {
+  const site = await enforcedSite();
+  site.connect(DB_WEB);
+  const { flow } = site.protector.entries.list().find(({ kind }) => kind === 'denied')!;
+  const sighting = toSighting({ ...flow!, protocol: 'UDP', broadcast: true }, 'denied')!;
+  const { allow, deny } = findChoices(site.protector.view(), sighting);
+  const texts = [allow, deny].map((lines) => lines.map(({ direction, entry }) => `${direction} ${entry.split(':')[0]}`));
+  assert.deepEqual(texts, [['egress broadcast', 'ingress broadcast'], ['egress broadcast']]);
+  await site.protect('add', { names: ['shop/db'], entries: ['broadcast'] });
+  assert.equal(denialBy(site.protector.view(), sighting, 'egress'), undefined);
+});

@@ -27,7 +27,7 @@ import {
   type TraceQuery,
 } from '../../../policy/index.ts';
 import { exactPeer } from '../../suggest/index.ts';
-import { ALL_LOOKUPS, ANY_NAME, covers, INTERNET, isDnsEntry, isUnchecked, isWide } from '../entries.ts';
+import { ALL_LOOKUPS, ANY_NAME, BROADCAST, covers, INTERNET, isDnsEntry, isUnchecked, isWide } from '../entries.ts';
 import { labelsWithName, type PolicyView } from '../policy-view.ts';
 import {
   containerState,
@@ -89,7 +89,7 @@ function listSides(view: PolicyView, sighting: OfFlow): Side[] {
   ];
   const side = (direction: Direction, peer: api.FlowPeer, own?: Named, other?: Named): Side[] => {
     if (own === undefined || !isProtectable(own)) return [];
-    const text = other ? exactPeer(other, own) : outsidePeer(view, sighting, direction, own);
+    const text = peerText(view, sighting, direction, [own, other]);
     const state = containerState(view.protection, own);
     const isManaged = state !== 'off' && !view.hasOwnRules(memberAt(peer), direction);
     const anyName = isManaged && isDnsName(text) && hasOtherName(sighting.flow) ? ANY_NAME : '';
@@ -103,8 +103,6 @@ function listSides(view: PolicyView, sighting: OfFlow): Side[] {
     const line = { selector: own.selector, direction, entry: entry + anyName };
     return [{ ...line, target, alsoOpens, labels: peer.labels, state: isManaged ? state : 'off' }];
   };
-  if (sighting.flow.broadcast)
-    return sighting.flow.direction === 'egress' ? side('egress', source, client) : side('ingress', destination, server);
   // If a DNS server refuses a query, the client may ask for that name already, and needs no more.
   return [
     ...side('egress', source, isRefusedByServer(sighting.flow) ? undefined : client, server),
@@ -122,14 +120,16 @@ function withPort(peer: string, sighting: Sighting): string {
   return connectionEntry({ peer, port: portOf(sighting) });
 }
 
-function outsidePeer(
+function peerText(
   view: PolicyView,
   { client, server, flow }: OfFlow,
   direction: Direction,
-  own: Named,
+  [own, other]: [Named, Named | undefined],
 ): string {
+  if (flow.broadcast) return BROADCAST;
+  if (other !== undefined) return exactPeer(other, own);
   if (direction === 'ingress') return client;
-  const hasNoNames = view.list(own.selector, 'egress').some(({ entry }) => entry === ALL_LOOKUPS);
+  const hasNoNames = view.list(own.selector, 'egress').some(({ entry }) => [ALL_LOOKUPS, INTERNET].includes(entry));
   return hasNoNames && isDnsName(server) && !refusedLookup(flow) ? addressText(flow.destination.ip) : server;
 }
 
@@ -300,6 +300,8 @@ function foldedChoices(side: Side | undefined, ignore: Line[]): Choices {
 
 /** A ping has no name in it, so it is denied by its address. */
 function denialLines(side: Side, sighting: OfFlow): Line[] {
+  // The entry of a broadcast is about one end, and the other one may get those of further containers.
+  if (sighting.flow.broadcast && side.direction !== sighting.flow.direction) return [];
   if (isUnchecked(side.entry)) return [lineFor(side, 'ignore')];
   if (sighting.port !== 'icmp' || !isDnsEntry(side.entry)) return [lineFor(side, 'deny')];
   return [lineFor({ ...side, entry: withPort(addressText(sighting.flow.destination.ip), sighting) }, 'deny')];

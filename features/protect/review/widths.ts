@@ -5,9 +5,9 @@
 import type { api } from '../../../base/core/index.ts';
 import { splitItem } from '../../../policy/index.ts';
 import { matchesOtherOwners } from '../../secrets/index.ts';
-import { ALL_LOOKUPS, INTERNET, isDnsEntry } from '../entries.ts';
+import { portRanges } from '../../suggest/index.ts';
+import { INTERNET, isDnsEntry } from '../entries.ts';
 import { listedSelector } from '../gaps.ts';
-import { portRanges } from '../port-ranges.ts';
 import { includes, type Line } from '../protection.ts';
 import { containerAt, isToInternet, LOOKUP, type Sighting } from './sighting.ts';
 
@@ -38,8 +38,7 @@ function ofName({ server, port }: Sighting, line: Line): Width[] {
 
 function ofInternet({ port }: Sighting, line: Line): Width {
   const own = port === LOOKUP ? { ...line, entry: INTERNET } : withPeer(line, INTERNET);
-  const lines = [own, ...(isDnsEntry(line.entry) ? [{ ...line, entry: ALL_LOOKUPS }] : [])];
-  return { name: 'internet', lines, note: 'every public server, but not the LAN or the host' };
+  return { name: 'internet', lines: [own], note: 'every public server, but not the LAN or the host' };
 }
 
 /** A client outside gets only a range that the server publishes. */
@@ -76,7 +75,7 @@ export function findWidths(
 ): Width[] {
   const isPlain = ({ action, entry }: Line): boolean => action === 'allow' && !/ |\/icmp$/.test(entry);
   const { flow, isFolded, kind, port } = sighting;
-  if (flow === undefined || isFolded || allow.length === 0 || !allow.every(isPlain)) return [];
+  if (flow === undefined || flow.broadcast || isFolded || allow.length === 0 || !allow.every(isPlain)) return [];
   const egress = allow.find(({ direction }) => direction === 'egress');
   // In a trial, the connection that follows a lookup has its own entry.
   const leadsOut = egress !== undefined && isToInternet(flow) && !(kind === 'trial' && port === LOOKUP);

@@ -56,6 +56,7 @@ const OWN_OPTIONS = [
   'deny',
   'rules',
   'learn',
+  'exact',
   'fail-on-denied',
   'secret',
   'inspect',

@@ -8,7 +8,7 @@
  */
 import type { Client, Io } from '../../../base/command/index.ts';
 import { openOutputFile, type OutputFile } from './files.ts';
-import { Learner } from './learn.ts';
+import type { Learner } from './learn.ts';
 import { type Report, watchSandbox } from './report.ts';
 
 /**
@@ -63,11 +63,13 @@ export async function asJob(
 export class JobOutputs {
   readonly #report: OutputFile | undefined;
   readonly #rules: OutputFile | undefined;
-  readonly #learner: Learner;
+  readonly #openLearner: () => Promise<Learner>;
+  #learner: Learner | undefined;
 
   /** Opens the files. Throws CommandError. */
-  constructor({ report, learn }: { report?: string; learn?: string }, secretNames?: readonly string[]) {
-    this.#learner = new Learner(secretNames);
+  constructor({ report, learn, exact }: { report?: string; learn?: string; exact?: true }, secretNames?: readonly string[]) {
+    // It is loaded only for `--learn`, because it needs the whole policy language.
+    this.#openLearner = async () => new (await import('./learn.ts')).Learner(secretNames, exact);
     this.#report = report === undefined ? undefined : openOutputFile(report, 'the report');
     this.#rules = learn === undefined ? undefined : openOutputFile(learn, 'the rules');
   }
@@ -82,6 +84,7 @@ export class JobOutputs {
     name: string,
     run: () => Promise<number>,
   ): Promise<Report & { exitCode: number }> {
+    if (this.#rules !== undefined) this.#learner = await this.#openLearner();
     let timer: NodeJS.Timeout | undefined;
     const writeCurrent = (hasFlows: boolean): void => {
       timer = undefined;
@@ -92,7 +95,7 @@ export class JobOutputs {
       }
     };
     const watch = watchSandbox(client, name, (flow) => {
-      if (this.#rules !== undefined) this.#learner.add(flow);
+      this.#learner?.add(flow);
       if (this.isWanted) timer ??= setTimeout(() => writeCurrent(true), WRITE_MS);
     });
     writeCurrent(false);
@@ -109,6 +112,6 @@ export class JobOutputs {
    */
   write(report: Report, hasRun: boolean, isLast = true): void {
     this.#report?.write(`${JSON.stringify(report, undefined, 2)}\n`, isLast);
-    if (hasRun) this.#rules?.write(this.#learner.text(report), isLast);
+    if (hasRun && this.#learner !== undefined) this.#rules?.write(this.#learner.text(report), isLast);
   }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../../base/core/index.ts';
-import { connected, request } from './flows.test-support.ts';
+import { connected, request, resolved } from './flows.test-support.ts';
 import { Learner } from './learn.ts';
 
 function post(path: string, body: Partial<api.FlowHttp> = {}): api.Flow {
@@ -134,4 +134,49 @@ test('the fields of another API are learned only where they limit a secret', () 
     [learned(flows), learned(flows, ['api.test'])],
     [['api.test:443 POST /notes'], ['api.test:443 POST /notes field body']],
   );
+});
+
+/** Returns the lines that are learned from requests such as `GET a.test`, connections such as `UDP 20.0.0.1 1194`, and lookups. */
+function linesFor(uses: string[], learner = new Learner()): string[] {
+  for (const [at, use] of uses.entries()) {
+    const [kind = '', peer = '', port = '443'] = use.split(' ');
+    const isName = /[a-z]/.test(peer);
+    const destination = { ip: isName ? '20.0.0.1' : peer, port: Number(port), identity: 2, labels: [], dnsNames: isName ? [peer] : [] };
+    if (kind === 'LOOKUP') learner.add(resolved(peer));
+    else if (['TCP', 'UDP'].includes(kind)) learner.add({ ...connected(at), protocol: kind, destination });
+    else learner.add(request(at, { method: kind, host: peer, serverName: peer }, { verdict: 'allowed', destination }));
+  }
+  const report = { container: 'box', isComplete: true, reached: [], failed: [], unused: [], denied: [], omitted: 0 };
+  return learner.text(report).trimEnd().split('\n').slice(1);
+}
+
+const several = (count: number, use: string): string[] =>
+  Array.from({ length: count }, (_, at) => use.replace('#', String(at + 1)));
+
+test('a wider entry has its reason in a comment, one for reading allows only reading, and --exact declines it', () => {
+  for (const [uses, entry] of [
+    [several(3, 'GET edge-#.cdn.test'), '*.cdn.test:443 GET|HEAD'],
+    [several(51, 'GET www.site#.test'), '*:443 GET|HEAD'],
+    [several(3, 'TCP edge-#.cdn.test 8000'), '*.cdn.test:8000/tcp'],
+    [several(3, 'UDP 20.0.0.# 1194'), 'internet:1194/udp'],
+  ] as const) {
+    const [comment, ...entries] = linesFor(uses);
+    assert.deepEqual(entries, [entry]);
+    assert.match(comment!, /^# The next entry is wider than what was used: it has used/);
+    assert.equal(linesFor(uses, new Learner([], true)).length, uses.length);
+  }
+});
+
+test('writing, the sites of a secret, and a port with rules on requests get no wider entry', () => {
+  for (const [uses, secrets] of [
+    [several(3, 'POST edge-#.cdn.test'), []],
+    [several(3, 'GET edge-#.cdn.test'), ['api.cdn.test']],
+    [several(51, 'GET www.site#.test'), ['api.test']],
+    [[...several(3, 'TCP edge-#.cdn.test 8000'), 'POST edge-9.cdn.test 8000'], []],
+  ] as const)
+    assert.doesNotMatch(linesFor([...uses], new Learner(secrets)).join(), /\*|wider/, uses[0]);
+});
+
+test('a name that was only looked up stays resolvable', () => {
+  assert.deepEqual(linesFor(['LOOKUP a.test', 'LOOKUP mx.test', 'LOOKUP db', 'GET a.test']), ['a.test:443 GET|HEAD', 'mx.test:53/udp']);
 });

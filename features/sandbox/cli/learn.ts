@@ -11,23 +11,24 @@
  *   `api.example.com:443 POST /upload`.
  * - A server to whose requests weir's proxy adds a secret, such as an API key, gets exact paths for all methods.
  * - In these paths, what changes with each run is a wildcard, such as a commit (policy/advice/path-pattern.ts).
+ * - widen.ts adds the patterns and the other wider entries of `weir protect`, each with its reason in a comment.
  * - An entry that would allow every push or mutation is written only as a comment. One that can approve, merge or close
  *   gets a comment that says so.
  *
  * The "peer" of an entry is its first word, such as `pypi.org:443`.
  */
 import type { api } from '../../../base/core/index.ts';
-import { findAllowance } from '../../../policy/advice/allowance.ts';
+// past the index: it does not export the advice
+import { addressText, findAllowance } from '../../../policy/advice/allowance.ts';
 import { advisedOperations, openedAtForge, REPOSITORY_API } from '../../../policy/advice/forges.ts';
 import { requestPattern } from '../../../policy/advice/path-pattern.ts';
 import { nameSelector } from '../../../policy/advice/peers.ts';
 import { allowingWords, type Operations } from '../../../policy/requests/operations.ts';
-// past the index: loading it would delay each command
 import { selectsName } from '../../../policy/resolve/dns-name.ts';
 import { denialText, inert } from './denial-text.ts';
 import { isOtherProtocol, isToLocalhost } from './denial.ts';
 import type { Report } from './report.ts';
-// past the index: loading the index would delay `weir run`
+import { widenEntries } from './widen.ts';
 
 /** With more paths than this for one server and method, the entry has only the method. */
 const MAX_PATHS = 10;
@@ -65,25 +66,59 @@ export class Learner {
   readonly #opened = new Map<string, Set<string>>();
   /** The peers and methods with operations, or at the API of GitHub or GitLab. An entry for any path would allow too much. */
   readonly #limited = new Set<string>();
+  /** An address of each DNS name that was connected to. */
+  readonly #addresses = new Map<string, string>();
+  /** The names that had an answer, and whether their mail servers were asked for. */
+  readonly #lookups = new Map<string, boolean>();
   readonly #secretNames: readonly string[];
+  readonly #isExact: boolean;
 
-  /** `secretNames` are the patterns of the DNS names that get a secret. */
-  constructor(secretNames: readonly string[] = []) {
+  /** `secretNames` are the patterns of the DNS names that get a secret. `isExact` declines the wider entries. */
+  constructor(secretNames: readonly string[] = [], isExact = false) {
     this.#secretNames = secretNames;
+    this.#isExact = isExact;
   }
 
   /**
-   * Records one flow of the sandbox. Only allowed flows count, and DNS does not, because a name's entry allows its query.
+   * Records one flow of the sandbox. Only allowed flows count.
    */
   add(flow: api.Flow): void {
     const { type, verdict, protocol, source, destination, request } = flow;
     const sockets = `${protocol} ${source.port} ${destination.ip} ${destination.port}`;
     if (verdict === 'allowed' && isOtherProtocol(flow)) return; // The flow of its connection already has the entry.
+    if (verdict === 'allowed') this.#addNames(flow);
     if (type === 'l7') this.#connections.delete(sockets);
     if (verdict !== 'allowed' || destination.port === DNS_PORT || this.#size >= MAX_ENTRIES) return;
     if (type === 'policy-verdict') this.#addConnection(sockets, flow);
     else if (request?.kind === 'http') this.#addRequest(flow, request);
     else if (request !== undefined) this.#addEntry(entryFor(flow));
+  }
+
+  #addNames({ dns, destination: { ip, dnsNames = [] } }: api.Flow): void {
+    if (this.#lookups.size + this.#addresses.size >= 2 * MAX_ENTRIES) return;
+    for (const name of dnsNames) this.#addresses.set(name, addressText(ip));
+    // A resolver also asks for the addresses of a family that a name lacks, and in reverse.
+    if (dns?.rcode === 0 && (['A', 'AAAA'].includes(dns.type) ? dns.addresses.length > 0 : dns.type !== 'PTR'))
+      this.#lookups.set(dns.query, dns.type === 'MX' || this.#lookups.get(dns.query) === true);
+  }
+
+  /** Returns the lines for the entries that were used, or for the wider ones in their place. */
+  #widenedLines(exact: readonly string[]): string[] {
+    const { entries, offers } = widenEntries({
+      entries: [...new Set(exact)],
+      addresses: this.#addresses,
+      lookups: Array.from(this.#lookups, ([text, isMail]) => ({ text, ...(isMail && { isMail }) })),
+      secretNames: this.#secretNames,
+      isExact: this.#isExact,
+    });
+    const reasons = new Map(entries.map(({ text, reason }) => [text, reason]));
+    return [
+      ...[...reasons.keys()].toSorted().flatMap((entry) => [
+        ...(reasons.get(entry) ? [`# The next entry is wider than what was used: ${reasons.get(entry)}`] : []),
+        ...this.#entryLines(entry),
+      ]),
+      ...[...offers].flatMap(([entry, reason]) => [`# This would allow more, because ${reason}:`, `# ${entry}`]),
+    ];
   }
 
   get #size(): number {
@@ -214,9 +249,7 @@ export class Learner {
     const lines = [
       '# What a run with weir run --learn has used. Read it before you pass it to --rules.',
       ...(reason === undefined ? [] : [`# Incomplete: ${inert(reason)}`]),
-      ...[...new Set([...ofRequests, ...ofConnections])]
-        .toSorted()
-        .flatMap((entry) => this.#entryLines(entry)),
+      ...this.#widenedLines([...ofRequests, ...ofConnections]),
       ...[...this.#partial].flatMap((key) => this.#partialLines(key)),
       ...[...unread].flatMap(([entry, problem]) => [
         `# This would allow every operation, and is left out: ${inert(problem)}`,

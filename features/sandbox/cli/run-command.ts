@@ -31,6 +31,7 @@ export function withRunOptions(command: Command): Command {
     )
     .addOption(listed('--rules <file>', 'allow the entries of this file, which has the format of a preset'))
     .option('--learn <file>', 'allow all public sites, and write the rules that would have sufficed')
+    .option('--exact', 'with --learn: write only what was used, without patterns or internet')
     .addOption(
       listed(
         '--secret <name>',

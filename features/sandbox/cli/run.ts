@@ -25,6 +25,7 @@ export interface RunOptions {
   deny?: string[];
   rules?: string[];
   learn?: string;
+  exact?: true;
   failOnDenied?: true;
   secret?: string[];
   noInspect?: string[];
@@ -119,6 +120,7 @@ function refuseConflicts(options: RunOptions, docker: DockerArguments): void {
       `--${optionNeedingEnd} needs the end of the container, and -d does not wait for it`,
       'leave out one of them; "weir report" works with -d',
     );
+  if (options.exact && options.learn === undefined) throw usage('--exact needs --learn');
   if (
     options.learn !== undefined &&
     options.rules?.some((path) => resolve(path) === resolve(options.learn ?? '')) === true

@@ -192,6 +192,7 @@ function runLine(options: RunOptions, words: readonly string[]): string {
     ...Object.entries(values).flatMap(([name, value = []]) =>
       [value].flat().flatMap((each) => [`--${name}`, each]),
     ),
+    ...(options.exact ? ['--exact'] : []),
     ...(options.failOnDenied ? ['--fail-on-denied'] : []),
     ...(options.quiet ? ['--quiet'] : []),
   ];

@@ -27,6 +27,7 @@ interface Options extends OutputOptions, OverrideOptions {
   policy?: boolean;
   firewall?: boolean;
   forget?: boolean;
+  exact?: boolean;
 }
 
 const plainName = (name: string): string => (/^\w[-\w.]*$/.test(name) ? name : forShell(name));
@@ -76,8 +77,8 @@ async function suggestForHost({ io }: Context, client: Client, options: Options)
 
 /** Returns the suggestions, and prints what the user has to know about them. */
 async function collect(io: Io, client: Client, options: Options): Promise<api.PolicySuggestion[]> {
-  const { since: seconds, network, project } = options;
-  const found = await client.call('suggestPolicy', { query: { seconds, network, project } });
+  const { since: seconds, network, project, exact } = options;
+  const found = await client.call('suggestPolicy', { query: { seconds, network, project, exact } });
   for (const line of await suggestionCoverage(client, seconds)) io.err(`weir: ${line}\n`);
   for (const { name, notes = [] } of found)
     for (const note of notes) io.err(`weir: ${printable(`${name}: ${note}`)}\n`);
@@ -142,6 +143,7 @@ export function addSuggest(program: Command, context: Context): void {
         "write the host firewall's rule, from the clients seen in audit mode",
       ).conflicts(['network', 'project', 'override', 'composeFile']),
     )
+    .addOption(new Option('--exact', 'allow only what was used: no patterns, ranges of ports or internet').conflicts(['firewall', 'forget']))
     .option('--policy', 'print a policy file')
     .addOption(
       new Option(

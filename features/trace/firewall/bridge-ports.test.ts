@@ -127,7 +127,7 @@ test('the advice for a port that Docker publishes allows the connection', async 
     labels: { client: 'weir.egress=web', web: 'weir.ingress=client' },
   });
   const [egress, ingress] = advice.map((line) => line.split(' ').at(-1));
-  assert.deepEqual([egress, ingress], ['host:8080/tcp', 'world:80/tcp']);
+  assert.deepEqual([egress, ingress], ['host:8080/tcp', 'hidden:80/tcp']);
   const labels = { client: `weir.egress=${egress}`, web: `weir.ingress=${ingress}` };
   assert.equal((await traced('client host 8080', { labels })).verdict, 'allowed');
 });

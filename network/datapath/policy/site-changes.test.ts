@@ -41,12 +41,12 @@ test('internet loses IPv6 if the map has no space for a new prefix', (t) => {
   assert.deepEqual(['2a00:9:9::5', '20.0.0.1'].map(isOpen), [false, true]);
 });
 
-test('the site has the routes to a link, but not those to a router', () => {
-  const route = { family: 6, type: 'unicast' } as const;
-  const routes = [
-    { ...route, destination: '2a00:9:9:1::/64' },
-    { ...route, destination: '2a00:7:7::/48', gateway: 'fe80::1' },
-    { ...route, destination: '::/0' },
-  ];
-  assert.deepEqual(hostSite(['2a00:1:2::1', '10.0.0.0/8'], routes), [FIRST, SECOND]);
+test('the site has all routes but the default one, and with very many only those to a link, or no prefix at all', () => {
+  const route = (destination: string, gateway?: string) =>
+    ({ family: 6, type: 'unicast', destination, ...(gateway && { gateway }) }) as const;
+  const many = (gateway?: string) => Array.from({ length: 65 }, (_, at) => route(`2a01:${at + 1}::/48`, gateway));
+  const siteWith = (...routes: ReturnType<typeof route>[]) => hostSite(['2a00:1:2::1', '10.0.0.0/8'], routes);
+  assert.deepEqual(siteWith(route('2a00:9:9:1::/64', 'fe80::1'), route('::/0', 'fe80::1')), [FIRST, SECOND]);
+  assert.deepEqual(siteWith(route('2a00:9:9:1::/64'), ...many('fe80::1')), [FIRST, SECOND]);
+  assert.deepEqual(siteWith(...many()), []);
 });
