@@ -157,7 +157,7 @@ export {
 export { firewallLabel, parseFirewallRule } from './declared/firewall-rule.ts';
 export { type ProtectEntry, protectEntryText, protectLines, type ProtectScope } from './protect-record.ts';
 export { isProtectRule, PROTECT_LABEL, protectRecord, withDeniedNames } from './protected-rules.ts';
-export { withListedNames } from './declared/listed-names.ts';
+export { PING, withListedNames } from './declared/listed-names.ts';
 export { isDeclared } from './declared/origin.ts';
 export { isPortName, sharesTcpPort } from './parse/ports.ts';
 export {
