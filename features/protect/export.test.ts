@@ -46,3 +46,12 @@ test('a label has the same entries as the list', () => {
   const { containers, notes } = exported(entries.map((entry) => ({ entry })));
   assert.deepEqual([containers[0]!.labels, notes], [{ 'weir.egress': entries.join(', ') }, []]);
 });
+
+test('a denied client beside a range of ports becomes a note, and no denial of egress', () => {
+  const { containers, notes } = exported([
+    { direction: 'ingress', entry: 'hidden:80-90/tcp' },
+    { direction: 'ingress', entry: 'hidden:81/tcp', action: 'deny' },
+  ]);
+  assert.deepEqual(containers[0]!.labels, { 'weir.ingress': 'hidden:80-90/tcp' });
+  assert.deepEqual(notes, ['web: the labels lack the denial of hidden:81/tcp in its ingress']);
+});

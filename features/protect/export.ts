@@ -32,7 +32,7 @@ export function exportLabels({ scopes, lines }: Protection): Omit<api.Protection
       Object.entries(selector).map((pair) => pair.join('=')),
     );
     const { subject: name, project, isService } = named;
-    return { name, isService, ...(project !== undefined && { project }), labels: toLabels(all) };
+    return { name, isService, ...(project !== undefined && { project }), labels: toLabels(all, notes) };
   });
   return { containers, notes };
 }
@@ -43,7 +43,8 @@ function omission({ action, until }: Line): string | undefined {
   return action === 'extend' ? 'which belongs to its own label or imported rule' : undefined;
 }
 
-function toLabels(lines: readonly Line[]): Record<string, string> {
+/** A label cannot deny a client, so that is added to `notes`. */
+function toLabels(lines: readonly Line[], notes: string[]): Record<string, string> {
   const labels: Record<string, string> = {};
   for (const direction of DIRECTIONS) {
     const list = lines.filter((line) => line.direction === direction);
@@ -53,7 +54,8 @@ function toLabels(lines: readonly Line[]): Record<string, string> {
       'enforced',
     );
     labels[`weir.${direction}`] = allowed.join(', ') || NOTHING;
-    if (denied.length > 0) labels[DENY_KEY] = denied.join(', ');
+    if (denied.length > 0 && direction === 'egress') labels[DENY_KEY] = denied.join(', ');
+    else if (denied.length > 0) notes.push(`${selectorName(list[0]!.selector)}: the labels lack the denial of ${denied.join(', ')} in its ingress`);
   }
   return labels;
 }
