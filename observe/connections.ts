@@ -163,7 +163,8 @@ export class ConnectionLog {
     if (isDenied || !PROTOCOLS_WITH_PORTS.has(event.protocol)) return;
     const now = this.#options.now();
     if (this.#isRepeated(event, now)) return;
-    if (!this.#countEvent(now)) return void (this.#eventsThisSecond === MAX_EVENTS + 1 && this.onMissed.emit());
+    if (!this.#countEvent(now))
+      return void (this.#eventsThisSecond === MAX_EVENTS + 1 && this.onMissed.emit());
     if (event.ctState === CtState.CT_COPY) this.#storeCopy(event);
     else this.#storeWhenAccepted(event);
   }

@@ -214,7 +214,8 @@ export function eventDecision(event: FlowEvent, names: FlowNames): api.FlowDecis
   };
 }
 
-function addHeaders(flow: FlowKind, { protocol, tcpFlags, icmpType, icmpCode }: FlowEvent): void {
+function addHeaders(flow: FlowKind, { protocol, tcpFlags, icmpType, icmpCode, ctState }: FlowEvent): void {
+  if (ctState === CtState.CT_COPY) flow.broadcast = true;
   if (protocol === TCP) flow.tcpFlags = tcpFlagNames(tcpFlags);
   if (isIcmp(protocol)) flow.icmp = { type: icmpType, code: icmpCode, name: icmpName(protocol, icmpType) };
 }
@@ -225,7 +226,6 @@ function addDetails(flow: FlowKind, event: FlowEvent, names: FlowNames): void {
   addHeaders(flow, event);
   if (event.encrypted === 1) flow.encrypted = true;
   if (event.proxied === 1) flow.proxied = true;
-  if (event.ctState === CtState.CT_COPY) flow.broadcast = true;
   if (pid !== 0) flow.source.process = { pid, command };
   if (event.dnsName !== undefined) flow.dnsName = event.dnsName;
   if (event.blockList !== undefined) flow.reason = `Domain is on the block list ${event.blockList}`;

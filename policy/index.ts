@@ -50,7 +50,15 @@ export {
   splitItem,
   STACK_LABEL,
 } from './declared/peer-text.ts';
-export { compacted, compile, withCidrs, withCluster, withoutRules, withRules, withSite } from './resolve/compile.ts';
+export {
+  compacted,
+  compile,
+  withCidrs,
+  withCluster,
+  withoutRules,
+  withRules,
+  withSite,
+} from './resolve/compile.ts';
 export type { CompiledPolicy } from './resolve/compiled-policy.ts';
 export { claimMode } from './resolve/authentication.ts';
 export { clusterDnsSelectors } from './resolve/cluster-dns.ts';
@@ -256,7 +264,6 @@ export { PUBLIC_NAMES } from './resolve/dns-name.ts';
 export {
   isOnInternet,
   isPublicAddress,
-  PRIVATE_RANGES,
   selectorsAt,
   siteRanges,
   externalTest,

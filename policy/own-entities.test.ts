@@ -37,7 +37,9 @@ test('internet allows the public addresses of both families without the site, an
 });
 
 test('internet fails closed: an allow has no IPv6 while the site is not known, and a denial has the site too', () => {
-  assert.deepEqual(allowed({ 'weir.egress': 'internet' }, ['20.0.0.1 25', '2a00:1:3::1 25'], []), ['20.0.0.1 25']);
+  assert.deepEqual(allowed({ 'weir.egress': 'internet' }, ['20.0.0.1 25', '2a00:1:3::1 25'], []), [
+    '20.0.0.1 25',
+  ]);
   const connections = ['20.0.0.1 25', '2a00:1:2::1 25', '64:ff9b::1400:1 25', '192.168.1.1 25'];
   assert.deepEqual(allowed({ 'weir.egress-deny': 'internet' }, connections), ['192.168.1.1 25']);
 });
@@ -50,14 +52,29 @@ test('a site is the /48 around each global prefix, or a larger one, but no half 
 });
 
 test('an entry for ping allows no connection, also not to the checked ports of a name', () => {
-  const connections = ['a.test ping', 'a.test 443 a.test', 'a.test 22', '20.0.0.1 ping', '20.0.0.1 22', '20.0.0.2 ping'];
-  assert.deepEqual(allowed({ 'weir.egress': 'a.test/icmp, 20.0.0.1/icmp' }, connections), ['a.test ping', '20.0.0.1 ping']);
+  const connections = [
+    'a.test ping',
+    'a.test 443 a.test',
+    'a.test 22',
+    '20.0.0.1 ping',
+    '20.0.0.1 22',
+    '20.0.0.2 ping',
+  ];
+  assert.deepEqual(allowed({ 'weir.egress': 'a.test/icmp, 20.0.0.1/icmp' }, connections), [
+    'a.test ping',
+    '20.0.0.1 ping',
+  ]);
   assert.deepEqual(exampleOfItem('[2a00::1]/icmp').port, { port: 128, protocol: 'ICMPv6' });
 });
 
 test('a denied ping closes no port, also not that of a service', () => {
-  const rules = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) }).of(denyLabels({ 'weir.egress-deny': 'db/icmp' }));
-  assert.deepEqual(rules.flatMap(({ egressDeny = [] }) => egressDeny.map(Object.keys)), [['toEndpoints', 'icmps']]);
+  const rules = new DeclaredRules({ mode: 'on', optionsOf: () => ({}) }).of(
+    denyLabels({ 'weir.egress-deny': 'db/icmp' }),
+  );
+  assert.deepEqual(
+    rules.flatMap(({ egressDeny = [] }) => egressDeny.map(Object.keys)),
+    [['toEndpoints', 'icmps']],
+  );
 });
 
 test('any-name turns off the check of the SNI for its own name only', () => {
@@ -86,8 +103,12 @@ test('a label is refused if one of these words would have no effect there, or to
 });
 
 test('a policy file has the same entities, with the same limits', () => {
-  const parse = (rule: object): unknown => parsePolicy(JSON.stringify([{ endpointSelector: {}, ...rule }]), 'f');
-  const rule = { ingress: [{ fromEntities: ['hidden', 'broadcast'] }], egress: [{ toEntities: ['internet'] }] };
+  const parse = (rule: object): unknown =>
+    parsePolicy(JSON.stringify([{ endpointSelector: {}, ...rule }]), 'f');
+  const rule = {
+    ingress: [{ fromEntities: ['hidden', 'broadcast'] }],
+    egress: [{ toEntities: ['internet'] }],
+  };
   assert.deepEqual(parse(rule), [{ endpointSelector: {}, ...rule }]);
   assert.throws(() => parse({ egress: [{ toEntities: ['hidden'] }] }), /in ingress only/);
   const authentication = { mode: 'required' };
@@ -96,7 +117,10 @@ test('a policy file has the same entities, with the same limits', () => {
 
 test('the host firewall takes ping, and refuses the entities that it cannot tell apart', () => {
   const { ingress = [] } = parseFirewallRule('10.0.0.0/8/icmp, @office/icmp', 'one').rule;
-  assert.deepEqual(ingress.map(Object.keys), [['fromCIDR', 'icmps'], ['fromSets', 'icmps']]);
+  assert.deepEqual(ingress.map(Object.keys), [
+    ['fromCIDR', 'icmps'],
+    ['fromSets', 'icmps'],
+  ]);
   for (const entity of ['internet', 'hidden', 'broadcast']) {
     assert.throws(() => parseFirewallRule(`${entity}:53`, 'one'), /host firewall has no peer/);
     for (const key of ['ingress', 'ingressDeny']) {

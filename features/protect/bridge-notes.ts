@@ -33,4 +33,3 @@ function isBareAddress({ direction, entry }: Line): boolean {
   const address = tryAddress(splitItem(entry).peer.replace(/^\[(.*)\]$/, '$1'));
   return direction === 'egress' && address !== undefined && !entry.includes(':53/');
 }
-

@@ -60,4 +60,3 @@ function withQueries(item: EgressItem): EgressItem {
   );
   return { ...item, toPorts: [{ ...portRule, rules: { http } }] };
 }
-

@@ -55,7 +55,10 @@ function toLabels(lines: readonly Line[], notes: string[]): Record<string, strin
     );
     labels[`weir.${direction}`] = allowed.join(', ') || NOTHING;
     if (denied.length > 0 && direction === 'egress') labels[DENY_KEY] = denied.join(', ');
-    else if (denied.length > 0) notes.push(`${selectorName(list[0]!.selector)}: the labels lack the denial of ${denied.join(', ')} in its ingress`);
+    else if (denied.length > 0)
+      notes.push(
+        `${selectorName(list[0]!.selector)}: the labels lack the denial of ${denied.join(', ')} in its ingress`,
+      );
   }
   return labels;
 }

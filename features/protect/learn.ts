@@ -46,7 +46,10 @@ export function* learn(all: Seen, view: PolicyView, { sinceOf, isExact }: LearnO
     for (const direction of DIRECTIONS)
       for (const { text: entry, reason } of items[direction])
         learned.lines.push({ selector, direction, action: 'allow', entry, ...(reason && { reason }) });
-    const offered = Array.from(offers, ([entry, reason]) => `${reason}; to allow them all, run \`weir protect ${name} --add '${entry}'\``);
+    const offered = Array.from(
+      offers,
+      ([entry, reason]) => `${reason}; to allow them all, run \`weir protect ${name} --add '${entry}'\``,
+    );
     learned.notes.push(...[...notes, ...offered].map((note) => `${name}: ${note}`));
     yield;
   }

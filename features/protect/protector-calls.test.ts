@@ -78,7 +78,10 @@ test('a host of 0.5.0 prevents a rule with an entity that it does not know', asy
   const site = new Site([]);
   site.hosts.set('old', async () => ({ entries: [], members: [] }));
   const importWith = (entity: string): Promise<unknown> =>
-    site.policy.import([{ name: 'f', text: `[{endpointSelector: {}, egress: [{toEntities: [${entity}]}]}]` }], { replaceAll: false });
+    site.policy.import(
+      [{ name: 'f', text: `[{endpointSelector: {}, egress: [{toEntities: [${entity}]}]}]` }],
+      { replaceAll: false },
+    );
   await assert.rejects(importWith('internet'), /old cannot enforce/);
   await assert.doesNotReject(importWith('world'));
 });

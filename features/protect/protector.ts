@@ -6,7 +6,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type api, describeError, inTurns, isSameJson, Listeners } from '../../base/core/index.ts';
 import type { PolicyRepository } from '../../network/index.ts';
 import { namedBy } from '../../observe/index.ts';
-import { isProtectRule, ownEntitiesIn, protectEntryText, type Rule, withDeniedNames } from '../../policy/index.ts';
+import {
+  isProtectRule,
+  ownEntitiesIn,
+  protectEntryText,
+  type Rule,
+  withDeniedNames,
+} from '../../policy/index.ts';
 import type { Seen, Tolerance } from '../suggest/index.ts';
 import { Schedule } from './auto/schedule.ts';
 import { type DueWait, planSteps } from './auto/steps.ts';

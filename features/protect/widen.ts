@@ -11,7 +11,10 @@ export function withRanges(lines: readonly Line[], containers: readonly api.List
     const { selector, direction } = list[0]!;
     if (direction === 'egress' || list.length < MIN_PORTS) return list;
     const ports = servers.flatMap((each) => (includes(selector, listedSelector(each)) ? each.ports : []));
-    const ranges = findRanges(list.map(({ entry }) => entry), ports);
+    const ranges = findRanges(
+      list.map(({ entry }) => entry),
+      ports,
+    );
     const widened = list.map((line): Line => {
       const range = ranges.get(line.entry);
       return range === undefined ? line : { ...line, entry: range.text, reason: range.reason };

@@ -28,5 +28,8 @@ test('one entry without interception among others lets TLS pass', () => {
 });
 
 test('internet is refused beside a denied name, which a program could reach by its address', () => {
-  assert.throws(() => planDenials(labelRules(), { deny: ['a.example'] }, 'internet:443', []), /without naming it/);
+  assert.throws(
+    () => planDenials(labelRules(), { deny: ['a.example'] }, 'internet:443', []),
+    /without naming it/,
+  );
 });

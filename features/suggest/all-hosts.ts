@@ -50,7 +50,9 @@ export async function collectSuggestions(
   const listed = isExact !== true && mayHaveRange(seen) ? ((await sources.listContainers?.()) ?? []) : [];
   const portsOf = ({ subject, isService, project: own }: Named): api.ContainerPort[] =>
     listed.flatMap((each) =>
-      (isService ? each.service === subject && each.project === own : each.name === subject) ? each.ports : [],
+      (isService ? each.service === subject && each.project === own : each.name === subject)
+        ? each.ports
+        : [],
     );
   return inTurns(suggestionsFor(seen, { ...scope, network, project, isExact, portsOf }));
 }

@@ -105,7 +105,8 @@ function findNamedEnds(
     direction === 'egress'
       ? [event.sourceEndpoint, event.destination, event.destinationIdentity]
       : [event.destinationEndpoint, event.source, event.sourceIdentity];
-  const { owner: subject, isBridged } = names.endpoints().find(({ endpointId }) => endpointId === subjectEndpointId) ?? {};
+  const { owner: subject, isBridged } =
+    names.endpoints().find(({ endpointId }) => endpointId === subjectEndpointId) ?? {};
   if (subject === undefined || subject.containerName === '') return undefined;
   const own = namedBy(subject.containerName, subject.labels);
   const container = seenContainer(names, event, direction === 'egress' ? 'destination' : 'source');
@@ -113,7 +114,8 @@ function findNamedEnds(
   const isAway = event.sourceEndpoint === 0 || event.destinationEndpoint === 0;
   if (container !== undefined) return { ...withPeer(own, container), ...(isAway && { isAway }) };
   if (isEndpointIdentity(identity)) return undefined; // the container has ended
-  if (direction === 'ingress') return { ...own, ...outsideClient(names, { address, identity }, isBridged === true) };
+  if (direction === 'ingress')
+    return { ...own, ...outsideClient(names, { address, identity }, isBridged === true) };
   return {
     ...own,
     ...outsidePeer(names, subject.containerId, { address, identity }),
@@ -128,7 +130,9 @@ export function endsOfCopy(
 ): ConnectionEnds | undefined {
   const number = direction === 'egress' ? event.sourceEndpoint : event.destinationEndpoint;
   const owner = names.endpoints().find(({ endpointId }) => endpointId === number)?.owner;
-  return owner?.containerName ? { ...namedBy(owner.containerName, owner.labels), peer: 'broadcast' } : undefined;
+  return owner?.containerName
+    ? { ...namedBy(owner.containerName, owner.labels), peer: 'broadcast' }
+    : undefined;
 }
 
 /** Returns the ends of a DNS query that the agent forwards: for the client, and for the server if it is a container. */
@@ -186,7 +190,8 @@ function outsideClient(
   isAtBridge: boolean,
 ): Pick<ConnectionEnds, 'peer' | 'lan'> {
   if (identity in HOSTS) return { peer: HOSTS[identity]! };
-  if (isAtBridge && identity === RESERVED.world && names.isLocalAddress?.(address) === true) return { peer: 'hidden' };
+  if (isAtBridge && identity === RESERVED.world && names.isLocalAddress?.(address) === true)
+    return { peer: 'hidden' };
   const lan = privateRangeAround(address);
   return { peer: 'world', ...(lan !== undefined && names.isOwnAddress?.(address) === false && { lan }) };
 }

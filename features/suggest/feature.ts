@@ -152,7 +152,8 @@ export const suggestionsSubsystem = defineSubsystem({
     // The proxy reports a request only after its response, when the container may have stopped.
     const withEnded = { ...ends, endpoints: () => [...ends.endpoints(), ...inputs.flowContainers.ended()] };
     inputs.namer.set({
-      describe: (event, direction) => (event.ctState === CtState.CT_COPY ? endsOfCopy : nameEnds)(ends, event, direction),
+      describe: (event, direction) =>
+        (event.ctState === CtState.CT_COPY ? endsOfCopy : nameEnds)(ends, event, direction),
       describeRequest: (event) => endsOfRequest(withEnded, event),
       withNames: () => namesNow(inputs),
       listOpen: () => openConnections(inputs),
@@ -161,7 +162,13 @@ export const suggestionsSubsystem = defineSubsystem({
     const listContainers = async (): Promise<api.ListedContainer[]> => (await inputs.ps.list()).containers;
     const routes: Routes = {
       suggestPolicy: async ({ query: { network, project, seconds, exact }, response }) =>
-        respondInTurns(response, await collectSuggestions({ ...inputs, listContainers }, { network, project, seconds, isExact: exact })),
+        respondInTurns(
+          response,
+          await collectSuggestions(
+            { ...inputs, listContainers },
+            { network, project, seconds, isExact: exact },
+          ),
+        ),
       suggestHostPolicy: ({ query }) => suggestForHost(inputs, query.seconds),
       getSuggestionCoverage: () => collectObservedTimes(inputs),
     };

@@ -12,7 +12,13 @@ test('suggests hidden for a client that Docker hides, though it has the address 
     addresses: [`172.18.0.${at + 2}`],
     owner: { containerName, labels: [] },
   }));
-  const sources = sketchOf<ConnectionSources>({ endpoints: () => endpoints, remote: () => undefined, filtersOf: () => [], isOwnAddress: () => false, isLocalAddress: (address: string) => address.startsWith('172.18.') });
+  const sources = sketchOf<ConnectionSources>({
+    endpoints: () => endpoints,
+    remote: () => undefined,
+    filtersOf: () => [],
+    isOwnAddress: () => false,
+    isLocalAddress: (address: string) => address.startsWith('172.18.'),
+  });
   const flow = sketchOf<ConnectionFlow>({
     source: '172.18.0.2',
     destination: '172.18.0.3',

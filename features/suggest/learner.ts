@@ -59,31 +59,32 @@ export interface Learning {
   portsOf?: ((container: Named) => readonly api.ContainerPort[]) | undefined;
 }
 
+/** The records of one service, and what they stand for. */
+interface Group {
+  named: Named;
+  own: SeenConnection[];
+  lookups: Lookup[];
+  summary: Summary<SeenConnection>;
+}
+
 export function* learnServices(seen: readonly SeenConnection[], learning: Learning): Steps<LearnedService[]> {
-  const { isWanted, others = [], running = [], site = [], isExact } = learning;
-  const groups = new Map(others.map((each) => [serviceId(each), { named: each, own: [] as SeenConnection[] }]));
-  yield* eachInSteps(seen, (each) => {
-    const id = serviceId(each);
-    (groups.get(id) ?? groups.set(id, { named: each, own: [] }).get(id)!).own.push(each);
-  });
-  const lookups = Map.groupBy(learning.lookups ?? [], ({ client }) => client);
-  const [summaries, forwarded] = [new Map<string, Summary<SeenConnection>>(), new Set<string>()];
-  for (const [id, { named, own }] of groups) {
-    const use = { own, lookups: lookups.get(id) ?? [], known: learning.knownOf?.(named) ?? [], site };
-    const summary = own.some(isUnnamed) ? { kept: own, entries: [], notes: [], patterns: new Map() } : summarize(use, isExact);
-    summaries.set(id, summary);
-    if (listsNames(summary.kept) || summary.entries.some(({ text }) => isDnsEntry(text))) forwarded.add(id);
-    yield;
-  }
+  const { isWanted, running = [], isExact, portsOf } = learning;
+  const groups = yield* summarizeAll(seen, learning);
+  // The agent forwards the queries of a service whose rules list names.
+  const forwarded = new Set(
+    groups.flatMap(({ named, summary: { kept, entries } }) =>
+      listsNames(kept) || entries.some(({ text }) => isDnsEntry(text)) ? serviceId(named) : [],
+    ),
+  );
+  const isForwarded = (client: Named): boolean => forwarded.has(serviceId(client));
   const [isGone, services] = [goneAmong(running), [] as LearnedService[]];
-  for (const [id, { named, own }] of groups) {
+  for (const { named, own, lookups, summary } of groups) {
     if (!isWanted(named) || isGone(named)) continue;
-    const summary = summaries.get(id)!;
     const withoutGonePeers = summary.kept.filter(({ other }) => other === undefined || !isGone(other));
-    const kept = withForwardedQueries(withUnseenLookups(withoutGonePeers), (each) => forwarded.has(serviceId(each)));
+    const kept = withForwardedQueries(withUnseenLookups(withoutGonePeers), isForwarded);
     const gone = own.flatMap(({ other }) => (other && isGone(other) ? other.subject : []));
-    const ofLookups = forwarded.has(id) ? lookupNotes(own, lookups.get(id) ?? [], isWanted) : [];
-    const ports = isExact === true ? [] : (learning.portsOf?.(named) ?? []);
+    const ofLookups = isForwarded(named) ? lookupNotes(own, lookups, isWanted) : [];
+    const ports = isExact === true ? [] : (portsOf?.(named) ?? []);
     services.push({
       named,
       notes: [...summary.notes, ...notesOn(kept, gone), ...ofLookups],
@@ -94,15 +95,49 @@ export function* learnServices(seen: readonly SeenConnection[], learning: Learni
   return services;
 }
 
-function toLists({ kept, entries, patterns }: Summary<SeenConnection>, ports: readonly api.ContainerPort[], peerText: PeerText): Lists {
+function* summarizeAll(seen: readonly SeenConnection[], learning: Learning): Steps<Group[]> {
+  const { others = [], site = [], isExact, knownOf } = learning;
+  const byService = new Map(
+    others.map((each) => [serviceId(each), { named: each, own: [] as SeenConnection[] }]),
+  );
+  yield* eachInSteps(seen, (each) => {
+    const id = serviceId(each);
+    (byService.get(id) ?? byService.set(id, { named: each, own: [] }).get(id)!).own.push(each);
+  });
+  const [byClient, groups] = [Map.groupBy(learning.lookups ?? [], ({ client }) => client), [] as Group[]];
+  for (const [id, { named, own }] of byService) {
+    const lookups = byClient.get(id) ?? [];
+    // The records of a release that could not see lookups show too little for anything but a replay.
+    const summary = own.some(isUnnamed)
+      ? { kept: own, entries: [], notes: [], patterns: new Map() }
+      : summarize({ own, lookups, known: knownOf?.(named) ?? [], site }, isExact);
+    groups.push({ named, own, lookups, summary });
+    yield;
+  }
+  return groups;
+}
+
+function toLists(
+  { kept, entries, patterns }: Summary<SeenConnection>,
+  ports: readonly api.ContainerPort[],
+  peerText: PeerText,
+): Lists {
   const { ingress = [], egress = [] } = Object.groupBy(kept, ({ direction }) => direction);
   const offers = new Map<string, string>();
   // A container as the client would need a range in its own rules too, and a range has no rules on requests.
-  const whole = toItems(ingress.filter(({ other }) => other === undefined), peerText).filter(({ requests }) => !requests);
-  const ranges = findRanges(whole.map(({ text }) => text), ports);
+  const whole = toItems(
+    ingress.filter(({ other }) => other === undefined),
+    peerText,
+  ).filter(({ requests }) => !requests);
+  const ranges = findRanges(
+    whole.map(({ text }) => text),
+    ports,
+  );
   return {
     ingress: distinct(toItems(ingress, peerText).map((item) => ranges.get(item.text) ?? item)),
-    egress: distinct([...toItems(egress, peerText), ...entries].map((item) => withPattern(item, patterns, offers))),
+    egress: distinct(
+      [...toItems(egress, peerText), ...entries].map((item) => withPattern(item, patterns, offers)),
+    ),
     offers,
   };
 }
@@ -110,7 +145,9 @@ function toLists({ kept, entries, patterns }: Summary<SeenConnection>, ports: re
 /** Returns the items sorted, and each once. A client repeats a query over TCP if the answer is long, so that is added. */
 function distinct(items: readonly Item[]): Item[] {
   const overTcp = items.flatMap(({ text }) =>
-    text.endsWith(`:${DNS_PORT}/udp`) && !isDnsEntry(text) && !text.startsWith('broadcast:') ? { text: text.replace(/udp$/, 'tcp') } : [],
+    text.endsWith(`:${DNS_PORT}/udp`) && !isDnsEntry(text) && !text.startsWith('broadcast:')
+      ? { text: text.replace(/udp$/, 'tcp') }
+      : [],
   );
   const byText = new Map([...overTcp, ...items].map((item) => [item.text, item]));
   return [...byText.keys()].toSorted().map((text) => byText.get(text)!);
@@ -130,7 +167,8 @@ function neededAmong(connections: readonly SeenConnection[]): SeenConnection[] {
 function toItems(connections: readonly SeenConnection[], peerText: PeerText): Item[] {
   const groups = Map.groupBy(
     neededAmong(connections),
-    (each) => `${each.other ? peerText(each.other, each) : each.peer}:${each.port}/${protocolText(each.protocol)}`,
+    (each) =>
+      `${each.other ? peerText(each.other, each) : each.peer}:${each.port}/${protocolText(each.protocol)}`,
   );
   return Array.from(groups, ([text, group]) => {
     const requests = toRequestRules(group);

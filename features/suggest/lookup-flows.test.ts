@@ -51,7 +51,12 @@ const ANSWERS = [
 
 test('beside a DNS name, a suggestion keeps the other names that were looked up, and lets the host ask the server', () => {
   const { web, dns } = suggest([...QUERIES, egress('api.example', 443)], ANSWERS);
-  assert.deepEqual(web?.egress, ['api.example:443', 'app.lan:53/udp', 'mx.example:53/udp', 'public.example:53/udp']);
+  assert.deepEqual(web?.egress, [
+    'api.example:443',
+    'app.lan:53/udp',
+    'mx.example:53/udp',
+    'public.example:53/udp',
+  ]);
   assert.deepEqual(dns?.ingress, ['host:53/tcp', 'host:53/udp', 'web:53/tcp', 'web:53/udp']);
 });
 
@@ -70,6 +75,9 @@ test('without a DNS name among its connections, a container may ask its server f
 
 test('a container cannot fill the history with names that lead to this host', () => {
   const history: SeenConnection[] = [];
-  suggest(history, Array.from({ length: 100 }, (_, at) => `n${at}.example ${HOST}`));
+  suggest(
+    history,
+    Array.from({ length: 100 }, (_, at) => `n${at}.example ${HOST}`),
+  );
   assert.equal(history.length, 32);
 });

@@ -49,7 +49,9 @@ export function lookupNotes(
   isSuggested: (container: Named) => boolean,
 ): string[] {
   const egress = own.filter(({ direction }) => direction === 'egress');
-  const listed = new Set(egress.flatMap(({ foreignAnswer, peer }) => (foreignAnswer ? peer.replaceAll(/[[\]]/g, '') : [])));
+  const listed = new Set(
+    egress.flatMap(({ foreignAnswer, peer }) => (foreignAnswer ? peer.replaceAll(/[[\]]/g, '') : [])),
+  );
   const foreign = lookups.flatMap(({ text, isServer }) => (isServer && !listed.has(text) ? text : []));
   const servers = egress.flatMap(({ other, port }) =>
     port === DNS_PORT && other !== undefined && !isSuggested(other) ? other.subject : [],

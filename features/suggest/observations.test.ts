@@ -34,7 +34,10 @@ function open(kind: RequestKind, side: typeof ON_SERVER | typeof ON_CLIENT, live
     endpoints: { list: () => [endpoint(4, FLOW.source, 'guest'), endpoint(12, FLOW.destination, 'srv')] },
     overlay: { list: () => new Map() },
     conntrack: { list: () => Promise.resolve(live) },
-    enforcement: { context: {}, requests: { sets: new Map<number, RequestFilter>([[1, { kind, layers: [] }]]) } },
+    enforcement: {
+      context: {},
+      requests: { sets: new Map<number, RequestFilter>([[1, { kind, layers: [] }]]) },
+    },
     object: { maps: { request: { get }, config: { get: () => ({ generation: 3 }) } } },
   };
   const connections: ConnectionLog = new ConnectionLog({

@@ -29,7 +29,6 @@ export function findPatterns(names: Iterable<string>): Map<string, Pattern> {
   return patterns;
 }
 
-
 /** An entry of a list. It has a `reason` if it allows more than was used. */
 export interface Entry {
   text: string;
@@ -37,7 +36,11 @@ export interface Entry {
 }
 
 /** Returns an egress entry with the pattern of its name, if that has one. A shared pattern is added to `offers` instead. */
-export function withPattern(entry: Entry, patterns: ReadonlyMap<string, Pattern>, offers: Map<string, string>): Entry {
+export function withPattern(
+  entry: Entry,
+  patterns: ReadonlyMap<string, Pattern>,
+  offers: Map<string, string>,
+): Entry {
   const { peer } = splitItem(entry.text);
   const pattern = patterns.get(peer);
   if (pattern === undefined) return entry;

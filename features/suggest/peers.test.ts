@@ -32,12 +32,18 @@ function selectorsFor(other: Named): unknown {
 }
 
 test('a container of another cluster is suggested with that cluster', () => {
-  assert.deepEqual(suggestionFor(OF_US, [service('api', 'shop')])?.egress, ['api@us:53/tcp', 'api@us:53/udp']);
+  assert.deepEqual(suggestionFor(OF_US, [service('api', 'shop')])?.egress, [
+    'api@us:53/tcp',
+    'api@us:53/udp',
+  ]);
   assert.deepEqual(selectorsFor(OF_US), [{ matchLabels: { ...OF_US.selector, 'weir:cluster': 'us' } }]);
 });
 
 test('a suggestion does not also allow a project with the name of the cluster', () => {
-  assert.deepEqual(suggestionFor(OF_US, [service('api', 'us')])?.egress, ['weir:cluster=us+api@shop:53/tcp', 'weir:cluster=us+api@shop:53/udp']);
+  assert.deepEqual(suggestionFor(OF_US, [service('api', 'us')])?.egress, [
+    'weir:cluster=us+api@shop:53/tcp',
+    'weir:cluster=us+api@shop:53/udp',
+  ]);
 });
 
 test('the rule for a service of a project does not name a cluster', () => {

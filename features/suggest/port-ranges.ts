@@ -32,7 +32,10 @@ export function portRanges(ports: readonly api.ContainerPort[], side: 'hostPort'
  * Returns the wider entry for each ingress entry of a container whose peer has used several ports of one published range,
  * as in passive FTP.
  */
-export function findRanges(entries: readonly string[], ports: readonly api.ContainerPort[]): Map<string, Required<Entry>> {
+export function findRanges(
+  entries: readonly string[],
+  ports: readonly api.ContainerPort[],
+): Map<string, Required<Entry>> {
   const ranges = portRanges(ports, 'port').filter(({ first, last }) => last - first + 1 >= MIN_RANGE);
   const rangeEntry = (entry: string): string | undefined => {
     const { peer, port, protocol } = splitItem(entry);
@@ -45,6 +48,7 @@ export function findRanges(entries: readonly string[], ports: readonly api.Conta
   const wider = new Map<string, Required<Entry>>();
   for (const [text, group] of Map.groupBy(new Set(ranges.length === 0 ? [] : entries), rangeEntry))
     if (text !== undefined && group.length >= MIN_PORTS)
-      for (const entry of group) wider.set(entry, { text, reason: `${group.length} ports of this published range were used` });
+      for (const entry of group)
+        wider.set(entry, { text, reason: `${group.length} ports of this published range were used` });
   return wider;
 }

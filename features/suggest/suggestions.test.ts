@@ -78,7 +78,10 @@ test('suggests one rule for each service, for which the labels are valid', () =>
     labels: ['suggested=bot', 'container=bot'],
     endpointSelector: { matchLabels: { 'weir:name': 'bot' } },
     ingress: [{ fromEntities: ['none'] }],
-    egress: ['TCP', 'UDP'].map((protocol) => ({ toCIDR: ['192.0.2.53/32'], toPorts: [{ ports: [{ port: '53', protocol }] }] })),
+    egress: ['TCP', 'UDP'].map((protocol) => ({
+      toCIDR: ['192.0.2.53/32'],
+      toPorts: [{ ports: [{ port: '53', protocol }] }],
+    })),
   });
   assert.deepEqual(
     atOnce(suggestionsFor)(all, { network: 'lab' }).map(({ name }) => name),

@@ -5,7 +5,14 @@
 import { type api, filterInSteps, type Steps } from '../../base/core/index.ts';
 import { isPod, type Named, type SeenConnection } from '../../observe/index.ts';
 import { type Rule, ruleOfTexts, STACK_LABEL } from '../../policy/index.ts';
-import { type Item, type LearnedService, type Learning, learnServices, type Lists, type PeerText } from './learner.ts';
+import {
+  type Item,
+  type LearnedService,
+  type Learning,
+  learnServices,
+  type Lists,
+  type PeerText,
+} from './learner.ts';
 import { clearPeers, exactPeer, shortPeer } from './peers.ts';
 import { toLabelItems } from './requests.ts';
 
@@ -23,7 +30,10 @@ function toRule(selector: Named['selector'], lists: Lists): Rule {
   return rule;
 }
 
-export interface SuggestionScope extends Pick<Learning, 'running' | 'lookups' | 'site' | 'isExact' | 'portsOf'> {
+export interface SuggestionScope extends Pick<
+  Learning,
+  'running' | 'lookups' | 'site' | 'isExact' | 'portsOf'
+> {
   network?: string | undefined;
   project?: string | undefined;
   /** Set if a host would refuse labels with a project or a network in a peer. */
@@ -59,7 +69,10 @@ function labelItems({ text, reason, requests }: Item): string[] {
   return toLabelItems(reason === undefined ? text.replace(/(?<!:53)\/tcp$/, '') : text, requests);
 }
 
-function suggestionFor({ named, lists, ...service }: LearnedService, peerText: PeerText): api.PolicySuggestion {
+function suggestionFor(
+  { named, lists, ...service }: LearnedService,
+  peerText: PeerText,
+): api.PolicySuggestion {
   const { subject, isService, project, selector } = named;
   const { ingress, egress, offers } = lists(peerText);
   // Use the service's name as in the stack file, without the stack's prefix.
@@ -67,7 +80,9 @@ function suggestionFor({ named, lists, ...service }: LearnedService, peerText: P
   // With these labels, importing a later suggestion replaces this rule.
   const labels = [`suggested=${project ?? name}`, `${isService ? 'service' : 'container'}=${name}`];
   const notes = [
-    ...[...ingress, ...egress].flatMap(({ text, reason }) => (reason ? `${text} is wider than what was used: ${reason}` : [])),
+    ...[...ingress, ...egress].flatMap(({ text, reason }) =>
+      reason ? `${text} is wider than what was used: ${reason}` : [],
+    ),
     ...Array.from(offers, ([text, reason]) => `${reason}; to allow them all, add ${text} to its weir.egress`),
     ...service.notes,
   ];

@@ -8,7 +8,15 @@
 import { TCP, UDP } from '../../base/core/index.ts';
 import type { SeenConnection } from '../../observe/index.ts';
 import { isPeerName, type Site, splitItem } from '../../policy/index.ts';
-import { ALL_LOOKUPS, hasPort, INTERNET, isDnsEntry, isInInternet, isInternet, isPublicPeer } from './entry-kinds.ts';
+import {
+  ALL_LOOKUPS,
+  hasPort,
+  INTERNET,
+  isDnsEntry,
+  isInInternet,
+  isInternet,
+  isPublicPeer,
+} from './entry-kinds.ts';
 import type { Lookup } from './looked-up.ts';
 import { type Entry, findPatterns, type Pattern } from './patterns.ts';
 
@@ -29,7 +37,16 @@ const CHOOSES_SERVERS = 'it serves DNS or takes addresses from servers that are 
 /** What the learner reads of a connection. */
 export type Connection = Pick<
   SeenConnection,
-  'direction' | 'peer' | 'protocol' | 'port' | 'other' | 'address' | 'lan' | 'isLookup' | 'foreignAnswer' | 'requests'
+  | 'direction'
+  | 'peer'
+  | 'protocol'
+  | 'port'
+  | 'other'
+  | 'address'
+  | 'lan'
+  | 'isLookup'
+  | 'foreignAnswer'
+  | 'requests'
 >;
 
 /** What one service has done while it learned. */
@@ -53,9 +70,11 @@ export interface Summary<Seen extends Connection> {
 
 const NO_PATTERNS: ReadonlyMap<string, Pattern> = new Map();
 
-export const protocolText = (protocol: number): string => ({ [TCP]: 'tcp', [UDP]: 'udp' })[protocol] ?? 'sctp';
+export const protocolText = (protocol: number): string =>
+  ({ [TCP]: 'tcp', [UDP]: 'udp' })[protocol] ?? 'sctp';
 const portText = ({ port, protocol }: Connection): string => `${port}/${protocolText(protocol)}`;
-const isOutbound = ({ direction, other }: Connection): boolean => direction === 'egress' && other === undefined;
+const isOutbound = ({ direction, other }: Connection): boolean =>
+  direction === 'egress' && other === undefined;
 const isQuery = (seen: Connection): boolean => isOutbound(seen) && seen.port === DNS_PORT;
 const isPublic = (seen: Connection, site: Site): boolean =>
   isOutbound(seen) && !isQuery(seen) && isPublicPeer(seen.address ?? seen.peer, site);
@@ -72,7 +91,10 @@ export function summarize<Seen extends Connection>(given: Use<Seen>, isExact = f
   const present = withEntries(all, []);
   const wider = limited.length > 0 ? [] : [...mailEntries(present), ...vpnEntries(present)];
   const use = withEntries(present, wider);
-  const names = [...use.own.filter(isOutbound).map(({ peer }) => peer), ...use.lookups.map(({ text }) => text)];
+  const names = [
+    ...use.own.filter(isOutbound).map(({ peer }) => peer),
+    ...use.lookups.map(({ text }) => text),
+  ];
   const domains = new Set(limited.map(({ peer }) => peer.replace(/^[^.]*/, '*')));
   const patterns = new Map([...findPatterns(names)].filter(([, { text }]) => !domains.has(text)));
   const reason = limited.length > 0 ? undefined : reasonForInternet(use, patterns);
@@ -102,14 +124,18 @@ function withEntries<Seen extends Connection>(use: Use<Seen>, added: readonly En
   const allows = (entry: string, each: Seen): boolean =>
     hasPort(entry, each.port, protocolText(each.protocol)) &&
     (isInternet(entry) ? isInInternet(each.address ?? each.peer, use.site) : each.address !== undefined);
-  const isAllowed = (each: Seen): boolean => isPublic(each, use.site) && wide.some((entry) => allows(entry, each));
+  const isAllowed = (each: Seen): boolean =>
+    isPublic(each, use.site) && wide.some((entry) => allows(entry, each));
   // These entries allow every lookup, so names that were only looked up need none.
   return { ...use, own: use.own.filter((each) => !isAllowed(each)), lookups: [], known };
 }
 
 function mailEntries({ own, lookups, known, site }: Use<Connection>): Entry[] {
-  const isSmtp = (each: Connection): boolean => isPublic(each, site) && each.protocol === TCP && each.port === SMTP_PORT;
-  return own.some(isSmtp) && lookups.some(({ isMail }) => isMail) && !known.includes(ALL_LOOKUPS) ? [ANY_MAIL_SERVER] : [];
+  const isSmtp = (each: Connection): boolean =>
+    isPublic(each, site) && each.protocol === TCP && each.port === SMTP_PORT;
+  return own.some(isSmtp) && lookups.some(({ isMail }) => isMail) && !known.includes(ALL_LOOKUPS)
+    ? [ANY_MAIL_SERVER]
+    : [];
 }
 
 /** A VPN client takes the addresses of its servers from a list of its own, and uses another one at each start. */
@@ -135,7 +161,9 @@ function internetEntry(port: string, reason: string): Entry {
 function reasonForInternet(use: Use<Connection>, patterns: ReadonlyMap<string, Pattern>): string | undefined {
   const used = use.own.filter((each) => isPublic(each, use.site) || isQuery(each)).map(({ peer }) => peer);
   const servers = new Set(
-    [...used, ...lookedUpNames(use)].map((peer) => (patterns.get(peer)?.isShared === false ? patterns.get(peer)!.text : peer)),
+    [...used, ...lookedUpNames(use)].map((peer) =>
+      patterns.get(peer)?.isShared === false ? patterns.get(peer)!.text : peer,
+    ),
   );
   for (const entry of use.known) servers.delete(splitItem(entry).peer);
   if (servers.size > MAX_SERVERS) return `it has used ${servers.size} servers`;
@@ -150,7 +178,10 @@ function lookedUpNames({ lookups }: Use<Connection>): string[] {
 /** Returns the names and patterns that the list has for its connections. */
 function listedNames({ own, known }: Use<Connection>): Set<string> {
   const connected = own.filter((each) => isOutbound(each) && !isQuery(each) && isPeerName(each.peer));
-  return new Set([...connected.map(({ peer }) => peer), ...known.filter(isDnsEntry).map((each) => splitItem(each).peer)]);
+  return new Set([
+    ...connected.map(({ peer }) => peer),
+    ...known.filter(isDnsEntry).map((each) => splitItem(each).peer),
+  ]);
 }
 
 /** Keeps each connection, and adds the entries for the lookups that these do not allow. */
@@ -208,9 +239,16 @@ function withInternet<Seen extends Connection>({ own, site }: Use<Seen>, reason:
     kept: isTooMany ? others.filter((each) => !isOutside(each)) : others,
     entries: [
       ...Array.from(ports.size > MAX_PORTS ? [''] : ports, (port) => internetEntry(port, reason)),
-      ...(asksAnyServer || (usesDns && ports.size === 0) ? [{ text: ALL_LOOKUPS, reason: `${reason}; this allows every lookup` }] : []),
+      ...(asksAnyServer || (usesDns && ports.size === 0)
+        ? [{ text: ALL_LOOKUPS, reason: `${reason}; this allows every lookup` }]
+        : []),
     ],
-    notes: ipv6Servers === 0 ? [] : [`\`internet\` has no IPv6 on a host without a public IPv6 prefix, so ${denied} IPv6 servers are denied`],
+    notes:
+      ipv6Servers === 0
+        ? []
+        : [
+            `\`internet\` has no IPv6 on a host without a public IPv6 prefix, so ${denied} IPv6 servers are denied`,
+          ],
     patterns: NO_PATTERNS,
   };
 }

@@ -30,11 +30,18 @@ const WIDER: [entry: string, seen: SeenConnection[], scope?: SuggestionScope][] 
   ['internet:51820/udp', vpn(3, 51_820)],
   ['internet:1194/tcp', vpn(3, 1194, TCP)],
   ['internet:443/tcp', times(51, (at) => named(`www.site${at}.example`))],
-  ['*:25/tcp', [named('mx.a.example', 25)], { lookups: [{ client: serviceId(WEB), text: 'a.example', isMail: true, lastSeen: 1 }] }],
+  [
+    '*:25/tcp',
+    [named('mx.a.example', 25)],
+    { lookups: [{ client: serviceId(WEB), text: 'a.example', isMail: true, lastSeen: 1 }] },
+  ],
   [
     'world:21000-21010/tcp',
     times(3, (at) => from('world', 21_000 + at)),
-    { portsOf: () => Array.from({ length: 11 }, (_, at) => ({ port: 21_000 + at, protocol: 'TCP' }) as api.ContainerPort) },
+    {
+      portsOf: () =>
+        Array.from({ length: 11 }, (_, at) => ({ port: 21_000 + at, protocol: 'TCP' }) as api.ContainerPort),
+    },
   ],
 ];
 
@@ -62,7 +69,10 @@ test('two addresses, resolved ones, private ones and another port of TCP are no 
 test('a VPN client keeps its names, and needs no entry for its DNS server', () => {
   const query = to('10.0.0.53', 53, { protocol: UDP });
   assert.deepEqual(suggested([...vpn(3, 1194), query]).egress, ['internet:1194/udp']);
-  assert.deepEqual(suggested([...vpn(3, 1194), query, named('api.example')]).egress, ['api.example:443', 'internet:1194/udp']);
+  assert.deepEqual(suggested([...vpn(3, 1194), query, named('api.example')]).egress, [
+    'api.example:443',
+    'internet:1194/udp',
+  ]);
 });
 
 test('internet takes the place of IPv6 servers, but not of those of the site', () => {
@@ -72,7 +82,10 @@ test('internet takes the place of IPv6 servers, but not of those of the site', (
 
 test('what an entry for the internet allows already is not learned again', () => {
   const seen = [named('a.example'), named('b.example', 8000)];
-  const [service] = atOnce(learnServices)(seen, { isWanted: () => true, knownOf: () => ['internet:443/tcp'] });
+  const [service] = atOnce(learnServices)(seen, {
+    isWanted: () => true,
+    knownOf: () => ['internet:443/tcp'],
+  });
   assert.deepEqual(service?.lists(exactPeer).egress, [{ text: 'b.example:8000/tcp' }]);
 });
 
@@ -86,10 +99,17 @@ test('no wider entry lifts the rules on requests', () => {
 test('a pattern under which strangers can get a name is only offered', () => {
   const { egress, notes } = suggested(times(3, (at) => named(`site${at}.github.io`)));
   assert.equal(egress.length, 3);
-  assert.match(notes!.join(), /strangers can get such a name too; to allow them all, add \*\.github\.io:443\/tcp/);
+  assert.match(
+    notes!.join(),
+    /strangers can get such a name too; to allow them all, add \*\.github\.io:443\/tcp/,
+  );
 });
 
 test('the LAN and hidden clients get entries of their own, unless the internet has used the port too', () => {
   const seen = [80, 81].flatMap((port) => [from('hidden', port), from('world', port, '10.0.0.0/8')]);
-  assert.deepEqual(suggested([...seen, from('world', 81)]).ingress, ['10.0.0.0/8:80', 'hidden:80', 'world:81']);
+  assert.deepEqual(suggested([...seen, from('world', 81)]).ingress, [
+    '10.0.0.0/8:80',
+    'hidden:80',
+    'world:81',
+  ]);
 });

@@ -136,15 +136,10 @@ export class Datapath {
     const policyMap = (this.policyMap = new PolicyMap(maps, supervisor));
     const ipcache = (this.ipcache = new Ipcache(maps.ipcache));
     const cidrs = new CidrIdentities(ipcache.sources.policy, ipcache.namedIdentities);
-    const withHost = { ...context, hostAddresses: () => ipcache.sources.host, site: (): Site => this.enforcement.compiled.site };
-    this.enforcement = new Enforcement({
-      policyMap,
-      ipcache,
-      cidrs,
-      namedMap: maps.named,
-      context: withHost,
-      declaredRules,
-    });
+    const site = (): Site => this.enforcement.compiled.site;
+    const withHost = { ...context, site, hostAddresses: () => ipcache.sources.host };
+    const kernelMaps = { policyMap, ipcache, namedMap: maps.named };
+    this.enforcement = new Enforcement({ ...kernelMaps, cidrs, context: withHost, declaredRules });
     this.conntrack = new Conntrack(maps);
     this.floating = new FloatingAddresses({ ipcache, writeTables: () => this.hostRouting.writeTables() });
     const uplinks = (this.uplinks = this.#openUplinks(tcx));

@@ -5,13 +5,19 @@ import { EventType, PolicyDirection } from '../../bpf/index.ts';
 import { cachedPorts, useOfCopy } from './copies.ts';
 
 const [LISTENS, DEAF, UNKNOWN] = [1, 2, 0];
-const PORTS = new Map([[LISTENS, new Set([5353])], [DEAF, new Set([53])]]);
+const PORTS = new Map([
+  [LISTENS, new Set([5353])],
+  [DEAF, new Set([53])],
+]);
 
 /** Returns the use of an event at each kind of receiver. */
 function uses(change: object): string[] {
   const event = { type: EventType.EVENT_POLICY_VERDICT, reason: 0, protocol: UDP, destinationPort: 5353 };
   return [LISTENS, DEAF, UNKNOWN].map((destinationEndpoint) =>
-    useOfCopy({ ...event, direction: PolicyDirection.DIRECTION_INGRESS, destinationEndpoint, ...change }, (number) => PORTS.get(number)),
+    useOfCopy(
+      { ...event, direction: PolicyDirection.DIRECTION_INGRESS, destinationEndpoint, ...change },
+      (number) => PORTS.get(number),
+    ),
   );
 }
 

@@ -44,7 +44,9 @@ export function cachedPorts(namespaceOf: (endpoint: number) => string | undefine
 function portsIn(namespace: string | undefined): ReturnType<PortsOf> {
   if (namespace === undefined) return undefined;
   try {
-    return new Set(inNetworkNamespace(namespace, () => listeningSockets('udp')).map(({ local }) => local.port));
+    return new Set(
+      inNetworkNamespace(namespace, () => listeningSockets('udp')).map(({ local }) => local.port),
+    );
   } catch {
     return undefined; // The container has ended, or is still starting.
   }

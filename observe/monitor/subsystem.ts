@@ -270,7 +270,8 @@ function publisher(
   const beginBatch = cachedForBatch(() => monitor.onBatch.emit());
   const admits = strangerLimit();
   const portsOf = cachedPorts((number) => {
-    const [address = ''] = datapath.endpoints.list().find(({ endpointId }) => endpointId === number)?.addresses ?? [];
+    const [address = ''] =
+      datapath.endpoints.list().find(({ endpointId }) => endpointId === number)?.addresses ?? [];
     const sandbox = endpoints.sandboxOf(address);
     return sandbox === undefined ? undefined : runtime.namespaceOf(sandbox);
   });

@@ -165,7 +165,6 @@ export function addressText(address: string): string {
 function serverPart(flow: api.Flow, select: typeof serviceSelector): Part {
   const { destination } = flow;
   const refused = refusedLookup(flow);
-  if (flow.broadcast) return addressedPart(flow, destination, 'to', select);
   if (refused !== undefined) {
     if (/\.(in-addr|ip6)\.arpa$/.test(refused))
       return { reason: 'a reverse lookup, which few programs need' };

@@ -17,7 +17,8 @@ export const SERVICE_KEYS = [
   ['k8s:weir.workload', 'k8s:io.kubernetes.pod.namespace'],
 ] as const;
 
-const BARE_NAME = /^(?!(\d+|world|internet|hidden|broadcast|host|remote-node|cluster|all|none)$)[a-zA-Z\d][-\w]*$/;
+const BARE_NAME =
+  /^(?!(\d+|world|internet|hidden|broadcast|host|remote-node|cluster|all|none)$)[a-zA-Z\d][-\w]*$/;
 
 /** Whether a label reads a word as the name of a container, and not as an entity, an address or a DNS name. */
 export function isBareName(name: string): boolean {

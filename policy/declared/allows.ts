@@ -23,19 +23,19 @@ export interface ItemExample {
 /** Returns an example of a connection that an item allows. The item must be valid, and must not be a preset. */
 export function exampleOfItem(item: string): ItemExample {
   const parsed = parseItem(item);
-  const [rule] = parsed.toPorts ?? [];
-  const [first, http] = [rule?.ports[0], rule?.rules?.http?.[0]];
-  const protocol = (first?.protocol ?? 'TCP') as ItemExample['port']['protocol'];
+  const http = parsed.toPorts?.[0]?.rules?.http?.[0];
   const request = http && exampleOfRequest(http);
   return {
     destination: exampleOfPeer(item, parsed),
-    port: parsed.icmps ? exampleOfPing(parsed) : { port: Number(first?.port) || Number(HTTPS.port), protocol },
+    port: exampleOfPort(parsed),
     ...(request && { request }),
   };
 }
 
-function exampleOfPing({ cidr = '' }: PeerItem): ItemExample['port'] {
-  return cidr.includes(':') ? { port: 128, protocol: 'ICMPv6' } : { port: 8, protocol: 'ICMP' };
+function exampleOfPort({ cidr = '', toPorts = [], icmps }: PeerItem): ItemExample['port'] {
+  if (icmps) return cidr.includes(':') ? { port: 128, protocol: 'ICMPv6' } : { port: 8, protocol: 'ICMP' };
+  const { port, protocol = 'TCP' } = toPorts[0]?.ports[0] ?? {};
+  return { port: Number(port) || Number(HTTPS.port), protocol: protocol as ItemExample['port']['protocol'] };
 }
 
 function exampleOfPeer(item: string, { name, cidr, entity }: PeerItem): ItemExample['destination'] {

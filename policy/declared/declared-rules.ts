@@ -438,8 +438,7 @@ export function ingressOfText(text: string, where: string, check: (item: PeerIte
     const [, set, ports] = /^@([a-z\d][\w.-]{0,62})([:/\s].*)?$/i.exec(item) ?? [];
     // `world` is only a stand-in for the set, so that the ordinary parser reads the ports.
     const { entity: _, ...ofPorts }: PeerItem = set === undefined ? {} : parseItem(`world${ports ?? ''}`);
-    const items =
-      set === undefined ? [parseEntry(item, 'ingress')].flat() : [{ set, ...ofPorts }];
+    const items = set === undefined ? [parseEntry(item, 'ingress')].flat() : [{ set, ...ofPorts }];
     items.forEach(check);
     return items;
   }).map(ingressItem);

@@ -186,7 +186,8 @@ function requireDeniable(isName: boolean, item: PeerItem): void {
   const refusal = entityRefusal(item.entity, 'egress', item);
   if (refusal !== undefined) throw invalidItem(...refusal);
   if (item.isUnchecked) throw invalidItem('any-name cannot be denied', 'write the name and its port alone');
-  if (isName && item.icmps) throw invalidItem('a ping has no name in it', 'write an address, or the name alone');
+  if (isName && item.icmps)
+    throw invalidItem('a ping has no name in it', 'write an address, or the name alone');
 }
 
 /** Denies only the service of an entry such as `git.weir:2222`, and no container. */
@@ -198,7 +199,9 @@ function serviceDenial(text: string): Denial {
 /** Returns the item that extends a denial to the ports which weir forwards, by the address and port that the client uses. */
 function frontendItems(text: string, item: PeerItem): EgressItem[] {
   const [frontends, { toPorts }] = [deniedFrontends(text, item), item];
-  return frontends === undefined || item.icmps !== undefined ? [] : [{ toFrontends: [frontends], ...(toPorts && { toPorts }) }];
+  return frontends === undefined || item.icmps !== undefined
+    ? []
+    : [{ toFrontends: [frontends], ...(toPorts && { toPorts }) }];
 }
 
 /**

@@ -43,7 +43,15 @@ export interface PeerItem {
   preset?: string;
 }
 
-export const ENTITIES: readonly Entity[] = ['world', ...OWN_ENTITIES, 'host', 'remote-node', 'cluster', 'all', 'none'];
+export const ENTITIES: readonly Entity[] = [
+  'world',
+  ...OWN_ENTITIES,
+  'host',
+  'remote-node',
+  'cluster',
+  'all',
+  'none',
+];
 /** After a DNS name and its port, this word turns off the check of the SNI or the HTTP host. */
 export const ANY_NAME = 'any-name';
 const PROTOCOLS: readonly Protocol[] = ['TCP', 'UDP', 'SCTP'];
@@ -290,7 +298,10 @@ function parseRange(text: string): Pick<PortSpec, 'port' | 'endPort'> {
 function parseProtocol(text: string): Protocol {
   const protocol = PROTOCOLS.find((each) => each === text.toUpperCase());
   if (protocol !== undefined) return protocol;
-  throw invalidItem(`${JSON.stringify(text)} is not a protocol`, `use ${PROTOCOLS.join(', ').toLowerCase()}, icmp`);
+  throw invalidItem(
+    `${JSON.stringify(text)} is not a protocol`,
+    `use ${PROTOCOLS.join(', ').toLowerCase()}, icmp`,
+  );
 }
 
 /** Limits a selector to a cluster, or extends it to all with `*`. */

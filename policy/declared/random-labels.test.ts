@@ -29,7 +29,12 @@ const selecting = (...all: Record<string, string>[]): EgressItem => ({
 });
 const OF_SHOP = { [SERVICE]: 'db', [PROJECT]: 'shop' };
 const PEERS: Record<string, EgressItem> = {
-  ...Object.fromEntries(ENTITIES.filter((name) => !OWN_ENTITIES.includes(name)).map((name: Entity) => [name, { toEntities: [name] }])),
+  ...Object.fromEntries(
+    ENTITIES.filter((name) => !OWN_ENTITIES.includes(name)).map((name: Entity) => [
+      name,
+      { toEntities: [name] },
+    ]),
+  ),
   'host.docker.internal': { toEntities: ['host'] },
   db: selecting({ [SERVICE]: 'db' }, { [TASK]: 'db' }, { 'weir:name': 'db' }),
   'db@*': selecting({ [SERVICE]: 'db' }, { [TASK]: 'db' }, { 'weir:name': 'db' }),

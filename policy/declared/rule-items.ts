@@ -53,7 +53,10 @@ export function checkedEgressItems(items: readonly PeerItem[]): EgressItem[] {
   const { checked = [], unchecked = [] } = Object.groupBy(items, ({ isUnchecked }) =>
     isUnchecked ? 'unchecked' : 'checked',
   );
-  return [...withListedNames([...checked.map(egressItem), ...queryItems(items)]), ...unchecked.map(egressItem)];
+  return [
+    ...withListedNames([...checked.map(egressItem), ...queryItems(items)]),
+    ...unchecked.map(egressItem),
+  ];
 }
 
 /**
@@ -65,7 +68,7 @@ function queryItems(items: readonly PeerItem[]): EgressItem[] {
   const ports = (['UDP', 'TCP'] as const).map((protocol) => ({ port: '53', protocol }));
   const isWorld = items.some(
     ({ entity, toPorts, icmps }) =>
- entity === 'world' || entity === 'internet' || (entity === 'all' && (toPorts ?? icmps) !== undefined),
+      entity === 'world' || entity === 'internet' || (entity === 'all' && (toPorts ?? icmps) !== undefined),
   );
   const queries: EgressItem[] = [];
   if (dns.length > 0) queries.push({ toPorts: [{ ports, rules: { dns } }] });
@@ -73,4 +76,3 @@ function queryItems(items: readonly PeerItem[]): EgressItem[] {
   if (isWorld) queries.push({ toEntities: ['world', 'host'], toPorts: [{ ports }] });
   return queries;
 }
-

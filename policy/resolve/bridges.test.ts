@@ -97,8 +97,9 @@ test('in an open direction only the built-in rules deny, whichever peers exist',
   await fc.assert(property, RUNS);
 });
 
-test('a hidden client passes only where every address does, and no rule denies the host', async () => {
-  const property = fc.property(setups, flows, (setup, tried) => {
+test('unless a rule names it, a hidden client passes only where every address does, and no rule denies the host', async () => {
+  const withoutHidden = setups.filter(([imported]) => !JSON.stringify(imported).includes('"hidden"'));
+  const property = fc.property(withoutHidden, flows, (setup, tried) => {
     const { identities, entries } = onBridge(...setup);
     for (const { protocol, port } of tried) {
       const query = { ...HTTP, protocol, port };

@@ -20,7 +20,10 @@ export function withBridgeEntries(
   isRestricted: boolean,
 ): PolicyEntry[] {
   if (!isRestricted && !rules.some((rule) => restricts(rule, direction)))
-    return [...entries, { direction, peer: PEER_OPEN, protocol: 0, port: 0, portBits: 0, verdict: 'allow', rule: 0 }];
+    return [
+      ...entries,
+      { direction, peer: PEER_OPEN, protocol: 0, port: 0, portBits: 0, verdict: 'allow', rule: 0 },
+    ];
   if (direction === 'egress') return [...entries];
   const denials = rules.flatMap(({ items, authenticated, number: rule }) =>
     [...items.ingress.filter(deniesMachines), ...authenticated.ingress.filter(authenticatesAddresses)]

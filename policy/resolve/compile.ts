@@ -41,7 +41,11 @@ import { subjectSelector, Selector, type SelectorScope } from './selector.ts';
 import { servicePeer } from './service-peer.ts';
 
 export function compile(rules: readonly Rule[], cluster?: string, site: Site = []): CompiledPolicy {
-  return policyOf(rules.map((rule, at) => compileRule(rule, at + 1, cluster, site)), cluster, site);
+  return policyOf(
+    rules.map((rule, at) => compileRule(rule, at + 1, cluster, site)),
+    cluster,
+    site,
+  );
 }
 
 function policyOf(compiled: CompiledRule[], cluster: string | undefined, site: Site): CompiledPolicy {
@@ -77,7 +81,9 @@ export function withRules(policy: CompiledPolicy, added: readonly Rule[]): Compi
     const { isRetired: _, ...active } = rule;
     return active;
   });
-  const fresh = [...missing].map((rule, at) => compileRule(rule, before.length + at + 1, policy.cluster, policy.site));
+  const fresh = [...missing].map((rule, at) =>
+    compileRule(rule, before.length + at + 1, policy.cluster, policy.site),
+  );
   const names = new NameSelectors([...policy.names, ...usedNames(fresh)]);
   const rules = before.concat(fresh);
   RuleIndex.share(policy.rules, rules);
@@ -99,7 +105,10 @@ export function withoutRules(policy: CompiledPolicy, isUsed: (rule: Rule) => boo
 /** Returns the policy for another name of this cluster. The numbers of the rules stay. */
 export function withCluster(policy: CompiledPolicy, cluster: string | undefined): CompiledPolicy {
   if (policy.cluster === cluster) return policy;
-  const rules = policy.rules.map((each) => ({ ...each, ...compileRule(each.rule, each.number, cluster, policy.site) }));
+  const rules = policy.rules.map((each) => ({
+    ...each,
+    ...compileRule(each.rule, each.number, cluster, policy.site),
+  }));
   return { ...policy, cluster, rules };
 }
 
@@ -108,7 +117,10 @@ export function withSite(policy: CompiledPolicy, site: Site): CompiledPolicy {
   if (policy.site.join() === site.join()) return policy;
   if (policy.rules.every((each) => each.site === undefined)) return { ...policy, site };
   const { cluster } = policy;
-  const rules = policy.rules.map((each) => ({ ...each, ...compileRule(each.rule, each.number, cluster, site) }));
+  const rules = policy.rules.map((each) => ({
+    ...each,
+    ...compileRule(each.rule, each.number, cluster, site),
+  }));
   return policyOf(rules, cluster, site);
 }
 
@@ -134,7 +146,11 @@ const compiledRules = new WeakMap<Rule, CompiledRule>();
 /** Compiles each rule once, because most rules stay when a policy changes. */
 export function compileRule(rule: Rule, number: number, cluster?: string, site: Site = []): CompiledRule {
   const known = compiledRules.get(rule);
-  if (known !== undefined && known.cluster === cluster && (known.site === undefined || known.site.join() === site.join()))
+  if (
+    known !== undefined &&
+    known.cluster === cluster &&
+    (known.site === undefined || known.site.join() === site.join())
+  )
     return known.number === number ? known : { ...known, number };
   const compiled = compileNew(rule, number, cluster, site);
   compiledRules.set(rule, compiled);
@@ -147,7 +163,10 @@ interface Scope extends SelectorScope {
 }
 
 function compileNew(rule: Rule, number: number, cluster: string | undefined, site: Site): CompiledRule {
-  const [scope, denied] = [{ cluster, site }, { cluster, site, isOfDenial: true }];
+  const [scope, denied] = [
+    { cluster, site },
+    { cluster, site, isOfDenial: true },
+  ];
   const items: CompiledRule['items'] = {
     ingress: [
       ...(rule.ingressDeny ?? []).map((item) => compileItem('deny', fromIngress(item, denied), item)),
@@ -207,12 +226,18 @@ interface PeerFields {
   frontends?: Frontends[] | undefined;
 }
 
-function rangesOfInternet(entities: Entity[] | undefined, { isOfDenial, site }: Scope): CidrRange[] | undefined {
+function rangesOfInternet(
+  entities: Entity[] | undefined,
+  { isOfDenial, site }: Scope,
+): CidrRange[] | undefined {
   return entities?.includes('internet') ? internetRanges(isOfDenial ? 'deny' : 'allow', site) : undefined;
 }
 
 function fromIngress(item: IngressItem, scope: Scope): PeerFields {
-  const cidrs = item.fromCIDRSet ?? item.fromCIDR?.map((cidr) => ({ cidr })) ?? rangesOfInternet(item.fromEntities, scope);
+  const cidrs =
+    item.fromCIDRSet ??
+    item.fromCIDR?.map((cidr) => ({ cidr })) ??
+    rangesOfInternet(item.fromEntities, scope);
   return {
     selectors: compileSelectors(item.fromEndpoints, scope),
     cidrs,
@@ -222,7 +247,8 @@ function fromIngress(item: IngressItem, scope: Scope): PeerFields {
 }
 
 function fromEgress(item: EgressItem, scope: Scope): PeerFields {
-  const cidrs = item.toCIDRSet ?? item.toCIDR?.map((cidr) => ({ cidr })) ?? rangesOfInternet(item.toEntities, scope);
+  const cidrs =
+    item.toCIDRSet ?? item.toCIDR?.map((cidr) => ({ cidr })) ?? rangesOfInternet(item.toEntities, scope);
   return {
     selectors: compileSelectors(item.toEndpoints, scope),
     cidrs,

@@ -38,6 +38,10 @@ export function effectiveRules(selecting: CompiledRule[], mode: PolicyMode): Com
     const rule = rules[at];
     if (rule === undefined) return [];
     if (rule === written.rule) return written;
-    return { ...written, rule, items: compileRule(rule, written.number, written.cluster, written.site).items };
+    return {
+      ...written,
+      rule,
+      items: compileRule(rule, written.number, written.cluster, written.site).items,
+    };
   });
 }

@@ -41,5 +41,7 @@ function publicPart(range: Cidr, site: Site = []): CidrRange {
 /** Whether allowing `internet` allows an address. */
 export function internetHas(address: string, site: Site): boolean {
   const contains = (cidr: string): boolean => cidrContains(parseCidr(cidr), address);
-  return internetRanges('allow', site).some(({ cidr, except = [] }) => contains(cidr) && !except.some(contains));
+  return internetRanges('allow', site).some(
+    ({ cidr, except = [] }) => contains(cidr) && !except.some(contains),
+  );
 }

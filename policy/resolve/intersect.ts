@@ -81,7 +81,8 @@ function inClass(
 ): CommonPeer | undefined {
   // A copy counts as near or far, as the connection to its receiver would.
   if (peer === PEER_BROADCAST && peerClass === PEER_NETWORK) return { peer, only: CONNECTIONS.near };
-  if (peerClass === PEER_WORLD) return peer === PEER_HIDDEN || isOutside(peer) ? { peer, only: CONNECTIONS.far } : undefined;
+  if (peerClass === PEER_WORLD)
+    return peer === PEER_HIDDEN || isOutside(peer) ? { peer, only: CONNECTIONS.far } : undefined;
   if (peerClass === RESERVED['remote-node'])
     return isCidrIdentity(peer) ? { peer, only: CONNECTIONS.near } : undefined;
   return peerClass === PEER_NETWORK && isOnNetwork(peer) ? { peer, only: CONNECTIONS.near } : undefined;

@@ -276,6 +276,11 @@ function hasPortsOrTypes({ toPorts = [], icmps = [] }: IngressItem & EgressItem)
   return toPorts.length + icmps.length > 0;
 }
 
+/** The model's host knows no site, so its `internet` has no IPv6. */
+function isOnInternet(peer: ModelPeer): boolean {
+  return peer.kind === 'address' && !isIPv6(peer.address) && isPublicAddress(peer.address);
+}
+
 function isEntity(entity: string, peer: ModelPeer): boolean {
   const name = peer.kind === 'reserved' ? peer.name : peer.kind;
   if (entity === 'all') return true;
@@ -284,7 +289,7 @@ function isEntity(entity: string, peer: ModelPeer): boolean {
   if (entity === 'cluster') return !isOutside(peer);
   if (entity === 'world-ipv4') return peer.kind === 'address' && !isIPv6(peer.address);
   if (entity === 'world-ipv6') return peer.kind === 'address' && isIPv6(peer.address);
-  if (entity === 'internet') return peer.kind === 'address' && !isIPv6(peer.address) && isPublicAddress(peer.address);
+  if (entity === 'internet') return isOnInternet(peer);
   return entity === name;
 }
 

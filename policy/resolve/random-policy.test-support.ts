@@ -270,13 +270,21 @@ const proxiedRule = fc.record({
 
 const ownEntityRule = fc.record({
   endpointSelector: fc.constant({}),
-  ingress: fc.subarray([{ fromEntities: ['hidden'] }, { fromEntities: ['broadcast', 'internet'] }], { minLength: 1 }),
-  egress: fc.tuple(portsOrTypes).map(([ports]) => [{ toEntities: ['internet'], ...ports }, { toEntities: ['broadcast'] }]),
+  ingress: fc.subarray([{ fromEntities: ['hidden'] }, { fromEntities: ['broadcast', 'internet'] }], {
+    minLength: 1,
+  }),
+  egress: fc
+    .tuple(portsOrTypes)
+    .map(([ports]) => [{ toEntities: ['internet'], ...ports }, { toEntities: ['broadcast'] }]),
 });
 
 /** Rules for containers in the whole language: also with DNS names, DNS rules, rules on requests and weir's own entities. */
 export const wholeRules: fc.Arbitrary<object[]> = fc
-  .tuple(rulesWithAuthentication, few(proxiedRule), fc.oneof({ weight: 4, arbitrary: fc.constant([]) }, fc.tuple(ownEntityRule)))
+  .tuple(
+    rulesWithAuthentication,
+    few(proxiedRule),
+    fc.oneof({ weight: 4, arbitrary: fc.constant([]) }, fc.tuple(ownEntityRule)),
+  )
   .map(([plain, proxied, own]) => [...plain.slice(0, 2), ...proxied, ...own]);
 
 /** A rule for all endpoints that only denies. */

@@ -83,14 +83,14 @@ names.test(
   },
 );
 
-names.test('suggests DNS without names only for a container that has got an answer', async (host) => {
+names.test('suggests the lookup of a name only for a container that has got an answer', async (host) => {
   assert.equal(await job(host, 'literal', `missing.example -o /dev/null ${SERVER}`), '000404');
   await assertSuggested(host, 'literal', `${SERVER}:80`);
   const lookup = (...flags: string[]): Promise<string> =>
     host.docker('run', '--rm', '--network', 'shop', ...flags, IMAGE, 'nslookup', '-type=a', 'api.example');
   await lookup('--name', 'checker');
-  await assertSuggested(host, 'checker', 'world:53/udp'); // no other peer allows a loopback address
-  assert.match(await lookup('--label', 'weir.egress=world:53/udp'), new RegExp(SERVER));
+  await assertSuggested(host, 'checker', 'api.example:53/udp');
+  assert.match(await lookup('--label', 'weir.egress=api.example:53/udp'), new RegExp(SERVER));
 });
 
 names.test('flows and totals have the names, and no lookups of containers', async (host) => {

@@ -34,14 +34,27 @@ const { test } = lab(
   async () => {
     lan = await Lan.start('entries-lan');
     const network = { segment: lan, address: `${HOST}/24`, gateway: ROUTER };
-    return LabHost.start({ name: 'entries', lan: network, prefersNewDockerd: true, resolvConf: `nameserver ${ROUTER}\n` });
+    return LabHost.start({
+      name: 'entries',
+      lan: network,
+      prefersNewDockerd: true,
+      resolvConf: `nameserver ${ROUTER}\n`,
+    });
   },
   async (host) => {
     const addresses = [PUBLIC, SITE, ...VPN_SERVERS].map((address) => `${address}/32`);
     outside = await lan.neighbour('sites', `${ROUTER}/24`, ...addresses);
     for (const address of ['2a00:1:2:1::2/64', ...[OWN, NEXT, FAR].map((each) => `${each}/128`)])
       await outside.run(['ip', 'address', 'add', address, 'dev', await deviceWith(outside, ROUTER), 'nodad']);
-    await host.run(['ip', 'address', 'add', '2a00:1:2:1::1/64', 'dev', await deviceWith(host, HOST), 'nodad']);
+    await host.run([
+      'ip',
+      'address',
+      'add',
+      '2a00:1:2:1::1/64',
+      'dev',
+      await deviceWith(host, HOST),
+      'nodad',
+    ]);
     await host.run(['ip', '-6', 'route', 'add', 'default', 'via', '2a00:1:2:1::2']);
     resources.use(serveNames(outside, ROUTER, () => [SITE]));
     for (const port of [80, 8000]) resources.use(new Mirror(outside, port));
@@ -98,7 +111,9 @@ test('labels take internet, ping and any-name', async (host) => {
   await start(host, 'strict', { network: 'dual', labels: ['weir.egress=a.example:80'] });
   await fetches(host, 'mailer', 'any.example:8000');
   await host.runIn('mailer', 'busybox', 'ping', '-c', '1', '-W', '10', ROUTER);
-  await eventually(() => host.runIn('proxy', 'curl', '-sSf', '-m', '5', '-H', 'Host: b.example', 'a.example'));
+  await eventually(() =>
+    host.runIn('proxy', 'curl', '-sSf', '-m', '5', '-H', 'Host: b.example', 'a.example'),
+  );
   await fetches(host, 'strict', 'a.example');
   const denied = [
     isDenied(host, 'mailer', 'any.example'),
@@ -122,9 +137,10 @@ test('internet has IPv6 without the prefixes of the site, and follows a new one'
 
 test('a client that Docker hides gets an entry that admits no client outside', async (host) => {
   await startService(host, 'web', { network: 'shop', flags: ['-p', '9090:80', '-p', '9091:81'] });
-    await host.weir('protect', 'shop', '--yes');
+  await host.weir('protect', 'shop', '--yes');
   await allAdmitted(host);
-  const fromHost = (port: number): Promise<string> => host.run(['curl', '-sSf', '-m', '2', `127.0.0.1:${port}`]);
+  const fromHost = (port: number): Promise<string> =>
+    host.run(['curl', '-sSf', '-m', '2', `127.0.0.1:${port}`]);
   await eventually(() => fromHost(9090));
   await eventually(async () => {
     const plan = await host.weir('protect', 'shop', '--enforce', '--dry-run');
@@ -134,11 +150,17 @@ test('a client that Docker hides gets an entry that admits no client outside', a
   await host.weir('protect', 'shop', '--enforce', '--yes');
   await fromHost(9090);
   for (const from of [ROUTER, PUBLIC])
-    assert.equal((await outside.attempt(['curl', '-s', '-m', '2', '--interface', from, `${HOST}:9090`])).code, 28);
+    assert.equal(
+      (await outside.attempt(['curl', '-s', '-m', '2', '--interface', from, `${HOST}:9090`])).code,
+      28,
+    );
   await assert.rejects(fromHost(9091));
   await decide(host, 'allow', 'denied hidden shop/web 81/tcp');
   await eventually(() => fromHost(9091));
-  assert.deepEqual([...(await openEntries(host)).keys()].filter((text) => text.includes('hidden')), []);
+  assert.deepEqual(
+    [...(await openEntries(host)).keys()].filter((text) => text.includes('hidden')),
+    [],
+  );
 });
 
 for (const [kind, flags] of Object.entries(NETWORKS))
@@ -149,22 +171,40 @@ for (const [kind, flags] of Object.entries(NETWORKS))
     await host.weir('protect', ...names, '--yes');
     await allAdmitted(host);
     const [first, second] = [await placeOf(host, names[0]), await placeOf(host, names[1])];
-    const [sync, asker, printer] = [await listen(first, SYNC), await listen(first, MDNS), await listen(second, MDNS)];
+    const [sync, asker, printer] = [
+      await listen(first, SYNC),
+      await listen(first, MDNS),
+      await listen(second, MDNS),
+    ];
     const discover = async (text: string): Promise<void> => {
       sync.send(text, '255.255.255.255');
       await arrives(asker, printer, text, '224.0.0.251');
     };
     await eventually(async () => {
       await discover('learning');
-      const { added } = await callApi<api.ProtectionChange>(host, '/v1/protection', { action: 'enforce', names, dryRun: true }, 'POST');
+      const { added } = await callApi<api.ProtectionChange>(
+        host,
+        '/v1/protection',
+        { action: 'enforce', names, dryRun: true },
+        'POST',
+      );
       assert.deepEqual(
-        added.flatMap(({ subject, direction, entry }) => (entry === 'none' ? [] : `${subject} ${direction} ${entry}`)).toSorted(),
-        [`${names[1]} ingress broadcast:5353/udp`, `${names[0]} egress broadcast:21027/udp`, `${names[0]} egress broadcast:5353/udp`],
+        added
+          .flatMap(({ subject, direction, entry }) =>
+            entry === 'none' ? [] : `${subject} ${direction} ${entry}`,
+          )
+          .toSorted(),
+        [
+          `${names[1]} ingress broadcast:5353/udp`,
+          `${names[0]} egress broadcast:21027/udp`,
+          `${names[0]} egress broadcast:5353/udp`,
+        ],
       );
     });
     await host.weir('protect', ...names, '--enforce', '--yes');
     await discover('enforced');
-    const own = async (): Promise<string[]> => [...(await openEntries(host)).keys()].filter((text) => text.includes(`-${kind}`));
+    const own = async (): Promise<string[]> =>
+      [...(await openEntries(host)).keys()].filter((text) => text.includes(`-${kind}`));
     // The printer has only listened so far.
     await eventually(async () => {
       printer.send('answer', '224.0.0.251');
@@ -188,12 +228,21 @@ test('a suggestion and a plan have the same wider entries, which --exact decline
   await host.weir('protect', 'vpn', '--yes');
   const [client, server] = [await listen(await placeOf(host, 'vpn'), 51_820), await listen(outside, 51_820)];
   for (const address of VPN_SERVERS.slice(0, 3)) client.send('learning', address);
-  await visitNames(await placeOf(host, 'vpn'), [1, 2, 3].map((number) => `edge-${number}.cdn.mirror.example`), 8000);
+  await visitNames(
+    await placeOf(host, 'vpn'),
+    [1, 2, 3].map((number) => `edge-${number}.cdn.mirror.example`),
+    8000,
+  );
   const entries = ['*.cdn.mirror.example:8000/tcp', 'internet:51820/udp'];
-  await eventually(async () => assert.ok((await host.weir('policy', 'suggest')).includes(`weir.egress='${entries.join(', ')}'`)));
+  await eventually(async () =>
+    assert.ok((await host.weir('policy', 'suggest')).includes(`weir.egress='${entries.join(', ')}'`)),
+  );
   const plan = await host.weir('protect', 'vpn', '--enforce', '--dry-run');
   for (const entry of entries) assert.ok(plan.includes(`${entry} (wider: it has used 3 `), plan);
-  for (const command of [['policy', 'suggest', '--network', 'dual'], ['protect', 'vpn', '--enforce', '--dry-run']])
+  for (const command of [
+    ['policy', 'suggest', '--network', 'dual'],
+    ['protect', 'vpn', '--enforce', '--dry-run'],
+  ])
     assert.doesNotMatch(await host.weir(...command, '--exact'), /internet|\*\.cdn/);
   await host.weir('protect', 'vpn', '--enforce', '--yes');
   await arrives(client, server, 'enforced', VPN_SERVERS[3]!);
@@ -206,7 +255,10 @@ test('the rules of weir run --learn have a pattern with its reason, and allow it
     numbers.map((number) => `curl -sSf -m 20 edge-${number}.cdn.mirror.example`).join(' && '),
   ];
   await host.weir('run', '--learn', file, ...job(1, 2, 3));
-  assert.match(await host.run(['cat', file]), /\n# The next entry is wider.*3 names.*\n\*\.cdn\.mirror\.example:80 GET\|HEAD$/);
+  assert.match(
+    await host.run(['cat', file]),
+    /\n# The next entry is wider.*3 names.*\n\*\.cdn\.mirror\.example:80 GET\|HEAD$/,
+  );
   await host.weir('run', '--rules', file, ...job(4));
   await host.weir('run', '--learn', file, '--exact', ...job(1, 2, 3));
   assert.doesNotMatch(await host.run(['cat', file]), /\*/);

@@ -192,7 +192,12 @@ test('names keep resolving through the published port of a DNS container, and at
 });
 
 test('`internet` opens IPv6, but no network of the site, whether routed or added later', async (host) => {
-  const [router, seen, routed, later] = ['2001:db8:1::2', '2001:db8:2::1', '2001:db8:1:2::2', '2001:db8:9::2'];
+  const [router, seen, routed, later] = [
+    '2001:db8:1::2',
+    '2001:db8:2::1',
+    '2001:db8:1:2::2',
+    '2001:db8:9::2',
+  ];
   const add = (address: string): string[] => [
     'ip',
     'address',

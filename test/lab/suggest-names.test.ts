@@ -1,5 +1,5 @@
 /**
- * Everything that has worked still works under a suggestion, or a note names it. The stack is random: its services may use a
+ * Everything that has worked still works under a suggestion. The stack is random: its services may use a
  * DNS server in a container, call each other directly or by the host's public name, call sites, and only look names up.
  */
 import assert from 'node:assert/strict';
@@ -27,7 +27,7 @@ const DNS_SERVER = [
   ...Object.entries(RECORDS).map((record) => record.join('=')),
 ];
 
-/** What a client can do. The last word of each is what a note would name. */
+/** What a client can do. */
 const ACTIONS = {
   direct: ['curl', '-sf', ...CURL_RETRY, 'server'],
   published: ['curl', '-sf', ...CURL_RETRY, 'public.example:8088'],
@@ -100,7 +100,7 @@ async function startStack(
 }
 
 for (const seed of isLong ? [SEED, SEED + 1, SEED + 2] : [SEED])
-  test(`what has worked by DNS names still works under a suggestion, or a note names it (${seed - SEED + 1})`, async (host) => {
+  test(`what has worked by DNS names still works under a suggestion (${seed - SEED + 1})`, async (host) => {
     const network = `names${seed - SEED}`;
     const clients = randomClients(new Random(seed), network);
     await host.docker('network', 'create', ...DRIVERS, network);
@@ -116,15 +116,14 @@ for (const seed of isLong ? [SEED, SEED + 1, SEED + 2] : [SEED])
     await remove(host);
     await startStack(host, network, clients, suggestions);
     for (const { name, actions } of clients) {
-      const notes = suggestions.find((each) => each.name === name)?.notes?.join() ?? '';
-      for (const action of actions.filter((each) => !notes.includes(each.at(-1)!)))
+      for (const action of actions)
         await eventually(() => host.runIn(name, ...action)).catch((error: Error) =>
           assert.fail(
             `${error.message}\n${JSON.stringify(suggestions.map(({ rule: _rule, ...rest }) => rest))}`,
           ),
         );
     }
-    assert.ok(await isNameRefused(host, `${network}-all`, 'mx.example'), 'the note is true');
+    assert.ok(await isNameRefused(host, `${network}-all`, 'other.example'));
     host.endHelpers();
     await remove(host);
   });

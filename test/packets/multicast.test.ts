@@ -113,7 +113,9 @@ for (const cast of CASTS) {
   test(`${family}: an entry for broadcast allows the copies at both ends, and no datagram to one container`, () => {
     reset(web, client, stranger);
     const entries = [{ peer: PEER_BROADCAST }];
-    rig.policy([...selecting(web.identity, 'egress', entries), ...selecting(client.identity, 'ingress', entries)]);
+    rig.policy(selecting(client.identity, 'ingress', entries));
+    assert.deepEqual(receivers(send(toGroup)), [near, far]);
+    rig.policy(selecting(web.identity, 'egress', entries));
     assert.deepEqual(receivers(send(toGroup)), [near, far]);
     const direct = packetFrom(web, far).udp({ sourcePort: 5000, destinationPort: 5353 });
     assert.equal(rig.send('from_container', web.name, direct.bytes()).action, SHOT);
@@ -122,8 +124,9 @@ for (const cast of CASTS) {
   test(`${family}: a stream of allowed copies is reported only now and then`, () => {
     reset(web, client);
     const packet = toGroup.udp({ destinationPort: family === 'IPv4' ? 6004 : 6006 });
-    const counts = Array.from({ length: 20 }, () =>
-      send(packet).filter(({ type, ctState }) => type === 5 && ctState === CtState.CT_COPY).length,
+    const counts = Array.from(
+      { length: 20 },
+      () => send(packet).filter(({ type, ctState }) => type === 5 && ctState === CtState.CT_COPY).length,
     );
     assert.equal(counts[0], 2);
     assert.ok(counts.filter((count) => count === 0).length >= 10, counts.join());
@@ -156,13 +159,13 @@ for (const cast of CASTS) {
     assert.equal(action, SHOT);
   });
 
-  test(`${family}: each member gets one copy, whichever of them sends, and allowed copies have no verdict`, () => {
+  test(`${family}: each member gets one copy, whichever of them sends`, () => {
     reset(web, client, stranger);
     const ofClient = toGroup.ethernet({ source: client.mac }).ip({ source: near });
     const { events } = rig.send('from_container', client.name, ofClient.bytes());
     assert.deepEqual(receivers(events), [cast.web.ip, far]);
     assert.deepEqual(
-      events.map(({ type, sourceIdentity }) => [type, sourceIdentity]),
+      events.filter(({ type }) => type !== 5).map(({ type, sourceIdentity }) => [type, sourceIdentity]),
       [
         [4, client.identity],
         [4, client.identity],

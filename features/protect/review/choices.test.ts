@@ -254,7 +254,9 @@ test('a denied broadcast is allowed for its sender and its receiver, and denied 
   const { flow } = site.protector.entries.list().find(({ kind }) => kind === 'denied')!;
   const sighting = toSighting({ ...flow!, protocol: 'UDP', broadcast: true }, 'denied')!;
   const { allow, deny } = findChoices(site.protector.view(), sighting);
-  const texts = [allow, deny].map((lines) => lines.map(({ direction, entry }) => `${direction} ${entry.split(':')[0]}`));
+  const texts = [allow, deny].map((lines) =>
+    lines.map(({ direction, entry }) => `${direction} ${entry.split(':')[0]}`),
+  );
   assert.deepEqual(texts, [['egress broadcast', 'ingress broadcast'], ['egress broadcast']]);
   await site.protect('add', { names: ['shop/db'], entries: ['broadcast'] });
   assert.equal(denialBy(site.protector.view(), sighting, 'egress'), undefined);

@@ -27,7 +27,16 @@ import {
   type TraceQuery,
 } from '../../../policy/index.ts';
 import { exactPeer } from '../../suggest/index.ts';
-import { ALL_LOOKUPS, ANY_NAME, BROADCAST, covers, INTERNET, isDnsEntry, isUnchecked, isWide } from '../entries.ts';
+import {
+  ALL_LOOKUPS,
+  ANY_NAME,
+  BROADCAST,
+  covers,
+  INTERNET,
+  isDnsEntry,
+  isUnchecked,
+  isWide,
+} from '../entries.ts';
 import { labelsWithName, type PolicyView } from '../policy-view.ts';
 import {
   containerState,
@@ -129,8 +138,14 @@ function peerText(
   if (flow.broadcast) return BROADCAST;
   if (other !== undefined) return exactPeer(other, own);
   if (direction === 'ingress') return client;
-  const hasNoNames = view.list(own.selector, 'egress').some(({ entry }) => [ALL_LOOKUPS, INTERNET].includes(entry));
+  const hasNoNames = view
+    .list(own.selector, 'egress')
+    .some(({ entry }) => [ALL_LOOKUPS, INTERNET].includes(entry));
   return hasNoNames && isDnsName(server) && !refusedLookup(flow) ? addressText(flow.destination.ip) : server;
+}
+
+function pathOf({ source, broadcast }: api.Flow): Pick<TraceQuery, 'client' | 'isCopy'> {
+  return { ...(source.hidden && { client: 'hidden' }), ...(broadcast && { isCopy: true }) };
 }
 
 function toQuery({ flow, server, kind }: OfFlow): TraceQuery {
@@ -147,8 +162,7 @@ function toQuery({ flow, server, kind }: OfFlow): TraceQuery {
   const protocol = flow.protocol.replace('v4', '') as TracePort['protocol'];
   return {
     source,
-    ...(flow.source.hidden && { client: 'hidden' }),
-    ...(flow.broadcast && { isCopy: true }),
+    ...pathOf(flow),
     destination: labelsOf(
       flow.destination,
       Array.from(names, (name) => `fqdn:${name}`),

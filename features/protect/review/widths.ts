@@ -75,7 +75,8 @@ export function findWidths(
 ): Width[] {
   const isPlain = ({ action, entry }: Line): boolean => action === 'allow' && !/ |\/icmp$/.test(entry);
   const { flow, isFolded, kind, port } = sighting;
-  if (flow === undefined || flow.broadcast || isFolded || allow.length === 0 || !allow.every(isPlain)) return [];
+  if (flow === undefined || flow.broadcast || isFolded || allow.length === 0 || !allow.every(isPlain))
+    return [];
   const egress = allow.find(({ direction }) => direction === 'egress');
   // In a trial, the connection that follows a lookup has its own entry.
   const leadsOut = egress !== undefined && isToInternet(flow) && !(kind === 'trial' && port === LOOKUP);

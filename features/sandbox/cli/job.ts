@@ -67,7 +67,10 @@ export class JobOutputs {
   #learner: Learner | undefined;
 
   /** Opens the files. Throws CommandError. */
-  constructor({ report, learn, exact }: { report?: string; learn?: string; exact?: true }, secretNames?: readonly string[]) {
+  constructor(
+    { report, learn, exact }: { report?: string; learn?: string; exact?: true },
+    secretNames?: readonly string[],
+  ) {
     // It is loaded only for `--learn`, because it needs the whole policy language.
     this.#openLearner = async () => new (await import('./learn.ts')).Learner(secretNames, exact);
     this.#report = report === undefined ? undefined : openOutputFile(report, 'the report');

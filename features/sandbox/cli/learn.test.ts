@@ -141,12 +141,29 @@ function linesFor(uses: string[], learner = new Learner()): string[] {
   for (const [at, use] of uses.entries()) {
     const [kind = '', peer = '', port = '443'] = use.split(' ');
     const isName = /[a-z]/.test(peer);
-    const destination = { ip: isName ? '20.0.0.1' : peer, port: Number(port), identity: 2, labels: [], dnsNames: isName ? [peer] : [] };
+    const destination = {
+      ip: isName ? '20.0.0.1' : peer,
+      port: Number(port),
+      identity: 2,
+      labels: [],
+      dnsNames: isName ? [peer] : [],
+    };
     if (kind === 'LOOKUP') learner.add(resolved(peer));
     else if (['TCP', 'UDP'].includes(kind)) learner.add({ ...connected(at), protocol: kind, destination });
-    else learner.add(request(at, { method: kind, host: peer, serverName: peer }, { verdict: 'allowed', destination }));
+    else
+      learner.add(
+        request(at, { method: kind, host: peer, serverName: peer }, { verdict: 'allowed', destination }),
+      );
   }
-  const report = { container: 'box', isComplete: true, reached: [], failed: [], unused: [], denied: [], omitted: 0 };
+  const report = {
+    container: 'box',
+    isComplete: true,
+    reached: [],
+    failed: [],
+    unused: [],
+    denied: [],
+    omitted: 0,
+  };
   return learner.text(report).trimEnd().split('\n').slice(1);
 }
 
@@ -178,5 +195,16 @@ test('writing, the sites of a secret, and a port with rules on requests get no w
 });
 
 test('a name that was only looked up stays resolvable', () => {
-  assert.deepEqual(linesFor(['LOOKUP a.test', 'LOOKUP mx.test', 'LOOKUP db', 'GET a.test']), ['a.test:443 GET|HEAD', 'mx.test:53/udp']);
+  assert.deepEqual(linesFor(['LOOKUP a.test', 'LOOKUP mx.test', 'LOOKUP db', 'GET a.test']), [
+    'a.test:443 GET|HEAD',
+    'mx.test:53/udp',
+  ]);
+});
+
+test('a name whose connection was denied gets no entry for its lookup', () => {
+  const learner = new Learner();
+  learner.add(resolved('ssh.test'));
+  const denied = [{ kind: 'connection', name: 'ssh.test', port: 22, count: 1 } as const];
+  const report = { container: 'box', isComplete: true, reached: [], failed: [], unused: [], omitted: 0 };
+  assert.doesNotMatch(learner.text({ ...report, denied }), /:53/);
 });

@@ -98,26 +98,39 @@ export class Learner {
     if (this.#lookups.size + this.#addresses.size >= 2 * MAX_ENTRIES) return;
     for (const name of dnsNames) this.#addresses.set(name, addressText(ip));
     // A resolver also asks for the addresses of a family that a name lacks, and in reverse.
-    if (dns?.rcode === 0 && (['A', 'AAAA'].includes(dns.type) ? dns.addresses.length > 0 : dns.type !== 'PTR'))
+    if (
+      dns?.rcode === 0 &&
+      (['A', 'AAAA'].includes(dns.type) ? dns.addresses.length > 0 : dns.type !== 'PTR')
+    )
       this.#lookups.set(dns.query, dns.type === 'MX' || this.#lookups.get(dns.query) === true);
   }
 
   /** Returns the lines for the entries that were used, or for the wider ones in their place. */
-  #widenedLines(exact: readonly string[]): string[] {
+  #widenedLines(exact: readonly string[], denied: Report['denied']): string[] {
+    // A name whose connection was denied was not only looked up. It gets a comment instead.
+    const refused = new Set(denied.map(({ name }) => name));
+    const lookups = [...this.#lookups].filter(([name]) => !refused.has(name));
     const { entries, offers } = widenEntries({
       entries: [...new Set(exact)],
       addresses: this.#addresses,
-      lookups: Array.from(this.#lookups, ([text, isMail]) => ({ text, ...(isMail && { isMail }) })),
+      lookups: lookups.map(([text, isMail]) => ({ text, ...(isMail && { isMail }) })),
       secretNames: this.#secretNames,
       isExact: this.#isExact,
     });
     const reasons = new Map(entries.map(({ text, reason }) => [text, reason]));
     return [
-      ...[...reasons.keys()].toSorted().flatMap((entry) => [
-        ...(reasons.get(entry) ? [`# The next entry is wider than what was used: ${reasons.get(entry)}`] : []),
-        ...this.#entryLines(entry),
+      ...[...reasons.keys()]
+        .toSorted()
+        .flatMap((entry) => [
+          ...(reasons.get(entry)
+            ? [`# The next entry is wider than what was used: ${reasons.get(entry)}`]
+            : []),
+          ...this.#entryLines(entry),
+        ]),
+      ...[...offers].flatMap(([entry, reason]) => [
+        `# This would allow more, because ${reason}:`,
+        `# ${entry}`,
       ]),
-      ...[...offers].flatMap(([entry, reason]) => [`# This would allow more, because ${reason}:`, `# ${entry}`]),
     ];
   }
 
@@ -249,7 +262,7 @@ export class Learner {
     const lines = [
       '# What a run with weir run --learn has used. Read it before you pass it to --rules.',
       ...(reason === undefined ? [] : [`# Incomplete: ${inert(reason)}`]),
-      ...this.#widenedLines([...ofRequests, ...ofConnections]),
+      ...this.#widenedLines([...ofRequests, ...ofConnections], denied),
       ...[...this.#partial].flatMap((key) => this.#partialLines(key)),
       ...[...unread].flatMap(([entry, problem]) => [
         `# This would allow every operation, and is left out: ${inert(problem)}`,

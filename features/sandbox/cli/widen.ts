@@ -34,14 +34,19 @@ export interface Widened {
 
 export function widenEntries(run: Run): Widened {
   const { entries, secretNames } = run;
-  const { reading = [], plain = [], other = [] } = Object.groupBy(entries, (entry) => {
+  const {
+    reading = [],
+    plain = [],
+    other = [],
+  } = Object.groupBy(entries, (entry) => {
     const { request } = splitItem(entry);
     return request === '' ? 'plain' : request === READING ? 'reading' : 'other';
   });
   const offers = new Map<string, string>();
   const reachesSecret = ({ text }: Entry): boolean =>
     secretNames.length > 0 &&
-    (isInternet(text) || (isDnsEntry(text) && commonSelectors([text.replace(/:.*/, '')], secretNames).length > 0));
+    (isInternet(text) ||
+      (isDnsEntry(text) && commonSelectors([text.replace(/:.*/, '')], secretNames).length > 0));
   const limited = [...reading, ...other].map((entry) => Number(splitItem(entry).port));
   const liftsLimit = ({ text }: Entry): boolean => limited.some((port) => hasPort(text, port, 'tcp'));
   const ofReading = learned(reading, { ...run, lookups: [] }, [], {
@@ -53,7 +58,9 @@ export function widenEntries(run: Run): Widened {
   const hasAllNames = ofReading.some(({ text }) => text.startsWith('*:'));
   const ofPlain = learned(plain, hasAllNames ? { ...run, lookups: [] } : run, [...reading, ...other], {
     offers,
-    isRefused: (entry) => liftsLimit(entry) || (!entry.text.endsWith(':53/udp') && isDnsEntry(entry.text) && reachesSecret(entry)),
+    isRefused: (entry) =>
+      liftsLimit(entry) ||
+      (!entry.text.endsWith(':53/udp') && isDnsEntry(entry.text) && reachesSecret(entry)),
   });
   return { entries: [...ofReading, ...ofPlain, ...other.map((text) => ({ text }))], offers };
 }
@@ -74,12 +81,19 @@ function learned(texts: readonly string[], run: Run, known: readonly string[], l
   const own = texts.map((text) => {
     const { peer, port, protocol = 'tcp' } = splitItem(text);
     const address = run.addresses.get(peer);
-    const connection = { direction: 'egress', peer, port: Number(port), protocol: PROTOCOLS[protocol] ?? 0 } as const;
+    const connection = {
+      direction: 'egress',
+      peer,
+      port: Number(port),
+      protocol: PROTOCOLS[protocol] ?? 0,
+    } as const;
     return { ...connection, text, ...(address !== undefined && { address }) };
   });
   const offers = new Map<string, string>();
   const { kept, entries, patterns } = summarize({ own, lookups: run.lookups, known, site: [] }, run.isExact);
-  const all = [...kept.map(({ text }) => ({ text })), ...entries].map((entry) => withPattern(entry, patterns, offers));
+  const all = [...kept.map(({ text }) => ({ text })), ...entries].map((entry) =>
+    withPattern(entry, patterns, offers),
+  );
   if (all.some((entry) => entry.reason !== undefined && limits.isRefused(entry)))
     return learned(texts, { ...run, isExact: true }, known, limits);
   for (const [text, reason] of offers) limits.offers.set(text, reason);

@@ -143,7 +143,12 @@ export function addSuggest(program: Command, context: Context): void {
         "write the host firewall's rule, from the clients seen in audit mode",
       ).conflicts(['network', 'project', 'override', 'composeFile']),
     )
-    .addOption(new Option('--exact', 'allow only what was used: no patterns, ranges of ports or internet').conflicts(['firewall', 'forget']))
+    .addOption(
+      new Option('--exact', 'allow only what was used: no patterns, ranges of ports or internet').conflicts([
+        'firewall',
+        'forget',
+      ]),
+    )
     .option('--policy', 'print a policy file')
     .addOption(
       new Option(

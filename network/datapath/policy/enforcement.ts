@@ -373,7 +373,11 @@ export class Enforcement {
   }
 
   #compile(imported: readonly Rule[]): CompiledPolicy {
-    return compile([...imported, ...this.#ofKubernetes, ...this.declared], this.context.cluster?.(), this.#compiled.site);
+    return compile(
+      [...imported, ...this.#ofKubernetes, ...this.declared],
+      this.context.cluster?.(),
+      this.#compiled.site,
+    );
   }
 
   #remove(identity: number): void {

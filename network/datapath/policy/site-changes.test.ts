@@ -8,7 +8,9 @@ import { PolicyTooLargeError } from './map.ts';
 const WEB = 300;
 const [FIRST, SECOND] = ['2a00:1:2::/48', '2a00:9:9::/48'];
 
-function withInternet(t: TestContext): ReturnType<typeof committed> & { isOpen: (address: string) => boolean } {
+function withInternet(
+  t: TestContext,
+): ReturnType<typeof committed> & { isOpen: (address: string) => boolean } {
   const rig = committed(t);
   rig.enforcement.setSite([FIRST]);
   rig.enforcement.addIdentity(WEB, ['container:weir.egress=internet:443', 'weir:network=a']);
@@ -44,7 +46,8 @@ test('internet loses IPv6 if the map has no space for a new prefix', (t) => {
 test('the site has all routes but the default one, and with very many only those to a link, or no prefix at all', () => {
   const route = (destination: string, gateway?: string) =>
     ({ family: 6, type: 'unicast', destination, ...(gateway && { gateway }) }) as const;
-  const many = (gateway?: string) => Array.from({ length: 65 }, (_, at) => route(`2a01:${at + 1}::/48`, gateway));
+  const many = (gateway?: string) =>
+    Array.from({ length: 65 }, (_, at) => route(`2a01:${at + 1}::/48`, gateway));
   const siteWith = (...routes: ReturnType<typeof route>[]) => hostSite(['2a00:1:2::1', '10.0.0.0/8'], routes);
   assert.deepEqual(siteWith(route('2a00:9:9:1::/64', 'fe80::1'), route('::/0', 'fe80::1')), [FIRST, SECOND]);
   assert.deepEqual(siteWith(route('2a00:9:9:1::/64'), ...many('fe80::1')), [FIRST, SECOND]);

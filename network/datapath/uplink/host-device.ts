@@ -101,9 +101,7 @@ export class HostDevice {
     const hostDeviceIndex = netlink.link(HOST_DEVICE)?.index;
     const isOther = (route: Route): boolean =>
       !isOwnRoute(route) && route.type === 'unicast' && route.ifindex !== hostDeviceIndex;
-    const destinations = routes
-      .filter(isOther)
-      .map(({ destination }) => parseCidr(destination));
+    const destinations = routes.filter(isOther).map(({ destination }) => parseCidr(destination));
     const inside = destinations.filter((cidr) =>
       ranges.some((range) => range.length < cidr.length && cidrContains(range, cidr)),
     );
