@@ -186,9 +186,14 @@ test('the agent saves and shares a revision without being asked', async (t) => {
 });
 
 test('the difference of a rule of protect is that of its entries, or else of its fields', () => {
-  const rule = { labels: ['weir:protect=shop/web'], endpointSelector: {}, description: 'db:1\ndb:2' };
-  assert.deepEqual(ruleChanges([rule], [{ ...rule, description: 'db:2\ndb:3', egress: [{}] }]), [
-    { change: 'replaced', name: 'weir:protect=shop/web', added: ['db:3'], removed: ['db:1'] },
+  const rule = {
+    labels: ['weir:protect=shop/web'],
+    endpointSelector: {},
+    description: 'allow db:1\nallow db:2',
+  };
+  const entries = ['db:2', 'db:3'].map((entry) => ({ action: 'allow' as const, entry }));
+  assert.deepEqual(ruleChanges([rule], [{ ...rule, protect: { entries }, egress: [{}] }]), [
+    { change: 'replaced', name: 'weir:protect=shop/web', added: ['allow db:3'], removed: ['allow db:1'] },
   ]);
   assert.deepEqual(ruleChanges([rule], [{ ...rule, egress: [{}] }])[0]?.added, ['egress: {}']);
 });

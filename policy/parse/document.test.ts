@@ -24,7 +24,7 @@ test('docs/reference/policy.md lists every field of a rule', () => {
     return '';
   })();
   const fields = message.split('use one of ')[1]?.split(', ') ?? [];
-  assert.equal(fields.length, 10);
+  assert.equal(fields.length, 11);
   for (const field of fields) assert.ok(GUIDE.includes(`\`${field}\``), field);
 });
 

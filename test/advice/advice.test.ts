@@ -97,7 +97,10 @@ function checkAdvice(name: string, form: Form, attempt: Attempt): void {
   const [passes, message] = [passesUnder(advice.after), `${name}: ${JSON.stringify(advice)}`];
   assert.ok(passes(attempt), `still denied after ${message}`);
   const unnamed = relatives(attempt).flatMap(([other, words]) => (words.test(advice.text) ? [] : other));
-  const opened = [...neighbours(attempt), ...unnamed].filter(passes);
+  const others = neighbours(attempt).filter(
+    (each) => each.peer !== peer || !advice.text.includes('all ports of this name'),
+  );
+  const opened = [...others, ...unnamed].filter(passes);
   assert.deepEqual(opened, [], `${JSON.stringify(opened)} passes after ${message}`);
 }
 
