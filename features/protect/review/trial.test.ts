@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DB_OUT, DB_WEB, enforcedSite, Site, WEB_API, WEB_DB } from '../site.test-support.ts';
+import { trialSighting } from './trial.ts';
 
 async function triedSite(site = new Site(['shop/web', 'shop/db'])): Promise<Site> {
   await site.protect('learn');
@@ -45,6 +46,15 @@ test('a lookup that would be refused is listed until its connection is, and that
   await site.decide('allow', 'trial shop/web backup.example 8000/tcp');
   const { added } = await site.decide('allow', 'trial shop/web mx.example lookup');
   assert.deepEqual([added.map(({ entry }) => entry), await site.open()], [['mx.example:53/udp'], []]);
+});
+
+test('a broadcast that only its receiver would deny is an entry of that receiver', async () => {
+  const site = await triedSite();
+  site.connect(DB_WEB);
+  const flow = { ...site.protector.entries.list()[0]!.flow!, protocol: 'UDP', broadcast: true } as const;
+  await site.protect('add', { names: ['shop/db'], entries: ['broadcast'] });
+  const { client, server } = trialSighting(site.protector.view(), flow, new Set())!;
+  assert.deepEqual([client, server], ['broadcast', 'shop/web']);
 });
 
 test('a label and a denial stay in force during a trial', async () => {

@@ -38,7 +38,8 @@ export function asQuery(flow: api.Flow, isOfContainer: (address: string) => bool
 /** Returns the sighting for a flow that a side of this host would deny. `allowed` remembers the others. */
 export function trialSighting(view: PolicyView, flow: api.Flow, allowed: Set<string>): Sighting | undefined {
   const sighting = toSighting({ ...flow, direction: 'egress' }, 'trial');
-  const key = `${sighting?.id} ${flow.request?.kind}`;
+  // The copies of a broadcast share the sighting of their sender.
+  const key = `${sighting?.id} ${flow.request?.kind} ${flow.broadcast && flow.destination.containerName}`;
   if (sighting === undefined || allowed.has(key)) return undefined;
   const direction = DIRECTIONS.toReversed().find((side) => {
     const peer = side === 'egress' ? flow.source : flow.destination;
@@ -49,5 +50,5 @@ export function trialSighting(view: PolicyView, flow: api.Flow, allowed: Set<str
     );
   });
   if (direction === undefined) allowed.add(key);
-  return direction && { ...sighting, flow: { ...flow, direction } };
+  return direction && toSighting({ ...flow, direction }, 'trial');
 }
