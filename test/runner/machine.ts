@@ -29,6 +29,7 @@ const PROGRAMS: Record<string, string> = {
 
 /** The same for peers that only some files of a suite need. */
 const PEERS: Record<string, string> = {
+  'real-apps': 'test/lab/real-apps/machine.ts',
   servers: 'test/lab/debian-program.ts',
   [OTHER_CLANG]: 'test/kernel/compilers.test.ts',
 };
