@@ -191,7 +191,12 @@ export class ConnectionLog {
     this.#awaited.add(event, seen.lastSeen, (isAccepted) => {
       if (isAccepted && sockets !== undefined) this.#unanswered.delete(sockets);
       if (isUdp && !isAccepted) this.#noteRefusal(kind);
-      if (isAccepted && !this.#isRefused(kind)) this.store(seen);
+      if (!isAccepted || this.#isRefused(kind)) return;
+      // A server that was still starting has a name by now.
+      const later = seen.other
+        ? undefined
+        : this.#describe(event, event.direction === PolicyDirection.DIRECTION_EGRESS);
+      this.store(later?.other ? later : seen);
     });
     if (this.#awaited.size === 1) this.onWaiting.emit();
   }

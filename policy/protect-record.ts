@@ -8,8 +8,8 @@ export interface ProtectScope {
   until?: string;
   /** With `--auto`: for how long a service has to be quiet before its next step. */
   autoSeconds?: number;
-  /** Set if the service was running already when it began to learn. */
-  awaitsStart?: true;
+  /** When its learning began, if that is still needed: a service has not started since, or one of a project still learns. */
+  learnedSince?: string;
   /** The services of a project for which its state holds. A later one learns. Default: all. */
   services?: string[];
 }

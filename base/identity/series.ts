@@ -20,27 +20,41 @@ const CHANGING = [
   /(?<=(?:^|[-_.])(?:task|job|build|run|pipeline)[-_]?)\d+(?![a-z\d])/gi,
 ];
 /** A tag that names a release. `16` and `alpine` do not: such images run side by side. */
-const RELEASE = /^(v\d|\d+\.\d|[\da-f]{7,}$)/;
+const RELEASE = /^(v\d|\d+\.\d|[\da-f]{7,}(_|$)|latest$)/;
 
 export interface Origin {
   name: string;
   /** The image as it was written, such as `acme/blog:4f1c9a7`. */
   image: string;
-  /** The first word of its command. */
-  program: string;
+  command: readonly string[];
   hasTerminal: boolean;
 }
 
 const plain = (text: string): string =>
   text.replaceAll(/[^-\w.]/g, '_').replaceAll(/^[-_.]+|[-_.]+$|(?<=[-_.])[-_.]+/g, '');
 
+/**
+ * Names a command by its program and a checksum, because `sh -c` can be anything. The checksum ignores what changes in each
+ * run, and is too short to reveal a password among the arguments.
+ */
+function commandName(command: readonly string[]): string {
+  const program = /^(?:[-\w./]*\/)?(\w[-\w.]*)$/.exec(command[0] ?? '')?.[1] ?? 'run';
+  if (command.length <= 1 && program !== 'run') return plain(program);
+  const stable = CHANGING.reduce((text, part) => text.replaceAll(part, ''), command.join(' ')).replaceAll(
+    /\d+/g,
+    '',
+  );
+  let sum = 0;
+  for (const character of stable) sum = (sum * 31 + character.codePointAt(0)!) % 65_521;
+  return `${plain(program)}-${sum.toString(16).padStart(4, '0')}`;
+}
+
 /** Returns the series of a container; undefined if its name is stable. A user's shell is in none. */
-export function seriesOf({ name, image, program, hasTerminal }: Origin): string | undefined {
+export function seriesOf({ name, image, command, hasTerminal }: Origin): string | undefined {
   const [, repository = '', tag = ''] =
     /^(?:docker\.io\/(?:library\/)?)?([^@]*?)(?::([^:/@]+))?(?:@.*)?$/.exec(image) ?? [];
   if (/^(sha256|[\da-f]{12,}|)$/.test(repository)) return undefined;
-  if (isGeneratedName(name))
-    return hasTerminal ? undefined : `${plain(program.replace(/.*\//, '')) || 'run'}--${plain(repository)}`;
+  if (isGeneratedName(name)) return hasTerminal ? undefined : `${commandName(command)}--${plain(repository)}`;
   const untagged = RELEASE.test(tag) && name.endsWith(tag) ? name.slice(0, -tag.length) : name;
   const stem = CHANGING.reduce((text, part) => text.replaceAll(part, ''), untagged);
   return stem === name || plain(stem) === '' ? undefined : `${plain(stem)}--${plain(repository)}`;

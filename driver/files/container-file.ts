@@ -126,7 +126,7 @@ export function containerFile(folder: string, id: string): string {
 }
 
 function seriesIn({ Name, Config: { Image = '', Cmd, Tty = false } }: Content): string | undefined {
-  return seriesOf({ name: Name.slice(1), image: Image, program: Cmd?.[0] ?? '', hasTerminal: Tty });
+  return seriesOf({ name: Name.slice(1), image: Image, command: Cmd ?? [], hasTerminal: Tty });
 }
 
 /** Reads the file of a container in Docker's data folder. Throws if it does not exist or has an unknown format. */

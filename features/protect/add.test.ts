@@ -69,3 +69,12 @@ test('an entry that cannot work is refused with its reason, and changes nothing'
   await assert.rejects(site.protect('add', { entries: ['internet'] }), /all containers/);
   assert.equal(site.policy.revision, revision);
 });
+
+test('internet restricts a container that learns at once, and another entry says that it stays open', async () => {
+  const site = new Site(['previewer']);
+  await site.protect('learn');
+  const add = (entry: string) => site.protect('add', { names: ['previewer'], entries: [entry] });
+  assert.match((await add('a.example:443')).notes.join(), /previewer stays open until/);
+  assert.deepEqual((await add('internet')).notes, []);
+  site.expect(['previewer b.example 443'], ['previewer nas.lan 445']);
+});

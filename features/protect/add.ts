@@ -6,7 +6,7 @@ import { type api, UserError } from '../../base/core/index.ts';
 import { namedBy } from '../../observe/index.ts';
 import { type Direction, parseItem, PROJECT_LABEL, splitItem, splitItems } from '../../policy/index.ts';
 import { exactPeer } from '../suggest/index.ts';
-import { ANY_NAME, NOTHING, toItems } from './entries.ts';
+import { ANY_NAME, isInternet, NOTHING, toItems } from './entries.ts';
 import type { PolicyView } from './policy-view.ts';
 import {
   findScope,
@@ -140,7 +140,7 @@ export function planAddition(
   view: PolicyView,
   { named, known, since }: { named: readonly Selector[]; known: readonly Known[]; since: string },
   { entries = [], direction = 'egress' }: api.ProtectionRequest,
-): { lines: Line[]; scopes: Scope[] } {
+): { lines: Line[]; scopes: Scope[]; notes: string[] } {
   const { scopes: former, lines: present } = view.protection;
   if (named.some(isEverything))
     throw refusal(entries.join(), 'cannot be added to all containers', 'name the projects or services');
@@ -156,7 +156,15 @@ export function planAddition(
       texts.length === 0 ? 'is empty' : 'none of these containers runs',
       'name a running service, and an entry such as api.example.com:443',
     );
-  const open = targets.filter(({ selector }) => (findScope(former, selector)?.state ?? 'off') === 'off');
+  // `internet` is meant as a restriction, which would have no effect while a container learns.
+  const restricts = direction === 'egress' && texts.some(isInternet);
+  const stateOf = ({ selector }: Known): Scope['state'] => findScope(former, selector)?.state ?? 'off';
+  const open = targets.filter(
+    (each) => stateOf(each) === 'off' || (restricts && stateOf(each) === 'learning'),
+  );
+  const waiting = targets
+    .filter((each) => !open.includes(each) && stateOf(each) !== 'enforced')
+    .map(({ selector }) => selectorName(selector));
   const lines = [
     ...targets.flatMap((own) => texts.flatMap((entry) => linesFor(view, own, { entry, direction }, known))),
     ...open.flatMap((own) =>
@@ -165,6 +173,10 @@ export function planAddition(
   ];
   return {
     lines: newAmong(lines, present),
+    notes: Array.from(
+      new Set(waiting),
+      (name) => `${name} stays open until \`weir protect ${name} --enforce\``,
+    ),
     scopes: open.map(({ selector }) => ({ selector, state: 'enforced', since })),
   };
 }

@@ -4,7 +4,6 @@ import { covers, HIDDEN, INTERNET, isDnsEntry, isInternet, isWide, NOTHING } fro
 import type { PolicyView } from './policy-view.ts';
 import {
   DIRECTIONS,
-  findScope,
   type Known,
   type Line,
   lineKey,
@@ -18,13 +17,15 @@ import {
 interface Options {
   /** Set if no one reads the plan: the time of `--for` is over, or `--auto` takes a step. */
   unattended: 'for' | 'auto' | undefined;
+  /** Whether a service has joined a project that had rules already. */
+  isLater: (selector: Selector) => boolean;
   /** Whether a line was in the plan that the user has confirmed. */
   isShown: (line: Line) => boolean;
 }
 
 interface Additions {
   lines: Line[];
-  /** The lines that were not shown. */
+  /** The lines that were not shown, or that only the review adds. */
   late: Line[];
   notes: string[];
 }
@@ -62,26 +63,27 @@ export function additions(
   view: PolicyView,
   wanted: readonly Line[],
   known: readonly Known[],
-  { unattended, isShown }: Options,
+  { unattended, isLater, isShown }: Options,
 ): Additions {
   const result: Additions = { lines: [], late: [], notes: [] };
   const byList = Map.groupBy(new Map(wanted.map((line) => [lineKey(line), line])).values(), listKey);
   const enforcedProjects = new Set(
     view.protection.lines.filter(isLearned).map(({ selector }) => selectorKey(projectSelector(selector))),
   );
-  // `--auto` gives the services of a project their first rules one by one, so there only the project's own scope counts.
-  const isOfEnforcedProject = (selector: Selector): boolean =>
-    unattended === 'auto'
-      ? findScope(view.protection.scopes, projectSelector(selector))?.services !== undefined
-      : unattended === 'for' && enforcedProjects.has(selectorKey(projectSelector(selector)));
+  const wasClosed = (selector: Selector, hadRules: boolean): boolean => {
+    // Under `--auto`, a service with rules learns again only before it was ever enforced.
+    if (unattended === 'auto') return !hadRules && isLater(selector);
+    return hadRules || (unattended === 'for' && enforcedProjects.has(selectorKey(projectSelector(selector))));
+  };
   const add = (selector: Selector, direction: Direction): void => {
     const present = view.list(selector, direction);
     const seen = undecided(present, byList.get(listKey({ selector, direction })) ?? []);
     const wasEnforced = present.some(isLearned);
     // A scanner finds a published port within minutes, so learning again must not leave one open that was closed before.
-    const wasClosed = wasEnforced || isOfEnforcedProject(selector);
     const isExposing = ({ entry }: Line): boolean =>
-      wasClosed && direction === 'ingress' && ['world', HIDDEN].includes(splitItem(entry).peer);
+      direction === 'ingress' &&
+      ['world', HIDDEN].includes(splitItem(entry).peer) &&
+      wasClosed(selector, wasEnforced);
     const [exposing, others] = [seen.filter(isExposing), seen.filter((line) => !isExposing(line))];
     const [added, late] = [others.filter(isShown), others.filter((line) => !isShown(line))];
     result.notes.push(
@@ -89,7 +91,7 @@ export function additions(
         ({ entry }) => `${selectorName(selector)}: only \`weir review\` adds ${entry} to its ingress`,
       ),
     );
-    result.late.push(...late);
+    result.late.push(...late, ...exposing);
     result.lines.push(...added);
     if (added.length === 0 && !wasEnforced)
       result.lines.push({ selector, direction, action: 'allow', entry: NOTHING });

@@ -29,7 +29,7 @@ function predatesLearning(container: api.ListedContainer, scopes: readonly Scope
 }
 
 /** DNS servers are left out, because clients know them by address. */
-function isBareAddress({ direction, entry }: Line): boolean {
+export function isBareAddress({ direction, entry }: Line): boolean {
   const address = tryAddress(splitItem(entry).peer.replace(/^\[(.*)\]$/, '$1'));
   return direction === 'egress' && address !== undefined && !entry.includes(':53/');
 }

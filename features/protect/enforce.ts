@@ -4,14 +4,17 @@ import { additions } from './additions.ts';
 import { bridgeNotes } from './bridge-notes.ts';
 import { closingPorts } from './closing-ports.ts';
 import { isDnsEntry } from './entries.ts';
-import { listedSelector } from './gaps.ts';
+import { listedSelector, startOf } from './gaps.ts';
 import { entriesOf, type Facts } from './known.ts';
 import { learn } from './learn.ts';
 import { siblingLines } from './new-services.ts';
+import { withReasons } from './reasons.ts';
 import type { PolicyView } from './policy-view.ts';
 import {
   distinct,
   findScope,
+  hasRules,
+  projectSelector,
   includes,
   isEverything,
   isProject,
@@ -33,7 +36,7 @@ export interface Plan {
   notes?: string[];
   /** The published ports that the plan closes. */
   closes?: string[];
-  /** The lines that it leaves out, because the user has confirmed a plan without them. */
+  /** The lines that it leaves out, because the user has confirmed a plan without them, or only the review adds them. */
   late?: Line[];
 }
 
@@ -63,18 +66,18 @@ function watchedSeconds(
   start: number,
   { now, entries, seen }: Facts,
 ): number {
-  const isLater =
+  const isInherited =
     former?.state === 'learning' &&
     Date.parse(former.since) === start &&
     (former.isNew ?? isEverything(former.selector));
-  const first = isLater ? Math.min(...entriesOf(selector, entries).map(({ firstSeen }) => firstSeen)) : 0;
+  const first = isInherited ? Math.min(...entriesOf(selector, entries).map(({ firstSeen }) => firstSeen)) : 0;
   return Math.floor(Math.max(0, Math.min((now - Math.max(start, first)) / 1000, seen.coveredSeconds)));
 }
 
 /** Whether all running containers of a service have started before a time. */
 function predates(selector: Selector, time: number, { listed }: Facts): boolean {
   const own = listed.filter((each) => includes(selector, listedSelector(each)));
-  return own.length > 0 && own.every(({ startedAt = '' }) => Date.parse(startedAt) < time);
+  return own.length > 0 && own.every((each) => startOf(each) < time);
 }
 
 /** A service that is new to a project stays so, unless the project learns from its connections now. */
@@ -83,9 +86,11 @@ function servicesOf(
   former: Scope | undefined,
   { lines, present }: Record<'lines' | 'present', readonly { selector: Selector }[]>,
   start: number,
-): string[] {
+): Pick<Scope, 'services' | 'learnedSince'> {
   const added = start < Infinity || former?.services === undefined ? servicesIn(project, present) : [];
-  return [...new Set([...(former?.services ?? servicesIn(project, lines)), ...added])].toSorted();
+  const services = [...new Set([...(former?.services ?? servicesIn(project, lines)), ...added])].toSorted();
+  const learnedSince = start === Infinity ? (former?.learnedSince ?? former?.since) : undefined;
+  return { services, ...(learnedSince && { learnedSince }) };
 }
 
 function findSteps(
@@ -109,7 +114,7 @@ function findSteps(
       ...(autoSeconds && { autoSeconds }),
     };
     if (start < Infinity) scope.watchedSeconds = watchedSeconds(selector, former, start, facts);
-    if (isProject(selector)) scope.services = servicesOf(selector, former, { lines, present }, start);
+    if (isProject(selector)) Object.assign(scope, servicesOf(selector, former, { lines, present }, start));
     return { scope, start };
   });
 }
@@ -129,7 +134,7 @@ export function* enforce(
   const steps = findSteps(view.protection, about, options, facts);
   if (unattended === 'auto' && options.state === 'trial')
     for (const { scope, start } of steps)
-      if (predates(scope.selector, start, facts)) scope.awaitsStart = true;
+      if (predates(scope.selector, start, facts)) scope.learnedSince = timeText(start);
   const stored = steps.map(({ scope: { watchedSeconds: _watchedSeconds, ...scope } }) => scope);
   const starts = new Map<Scope | undefined, number>(stored.map((scope, at) => [scope, steps[at]!.start]));
   const all = distinct<Scope>([...view.protection.scopes, ...stored]);
@@ -152,9 +157,19 @@ export function* enforce(
     view,
     wanted,
     known.filter(({ selector }) => sinceOf(selector) < Infinity || siblings.has(selectorKey(selector))),
-    { unattended, isShown: (line) => shown?.has(ruleText(lineView(line))) ?? true },
+    {
+      unattended,
+      isLater: (selector) => isLater(view.protection, selector, facts),
+      isShown: (line) => shown?.has(ruleText(lineView(line))) ?? true,
+    },
   );
-  const protection = { scopes: all, lines: [...view.protection.lines, ...added.lines] };
+  const unstarted = stored.flatMap(({ selector, learnedSince }) =>
+    learnedSince && !isProject(selector) ? [selector] : [],
+  );
+  const protection = {
+    scopes: all,
+    lines: [...view.protection.lines, ...withReasons(added.lines, unstarted)],
+  };
   return {
     scopes: steps.map(({ scope }) => scope),
     protection,
@@ -168,6 +183,16 @@ export function* enforce(
       ...bridgeNotes(listed, added.lines, view.protection.scopes),
     ],
   };
+}
+
+/** Whether a service has appeared when its project, or another of its services, had rules already. */
+function isLater({ scopes }: Protection, selector: Selector, { entries }: Facts): boolean {
+  const project = projectSelector(selector);
+  if (findScope(scopes, project)?.services !== undefined) return true;
+  const first = Math.min(...entriesOf(selector, entries).map(({ firstSeen }) => firstSeen));
+  return scopes.some(
+    (each) => hasRules(each) && includes(project, each.selector) && Date.parse(each.since) < first,
+  );
 }
 
 function trialNotes(steps: readonly Step[], { state }: EnforceOptions, { entries }: Facts): string[] {

@@ -15,7 +15,7 @@ test('a host refuses to join a cluster whose policy lacks its protection', async
   const guards: { checkJoin(shared: object): Promise<void> }[] = [];
   await protectSubsystem.open({
     config: {},
-    datapath: { enforcement: {} },
+    datapath: { enforcement: {}, onActivated: new Listeners() },
     policy: { rules, narrowing: { set: nothing }, onRequire: { add: nothing } },
     questions: { handle: nothing },
     protection: { set: nothing },
@@ -73,6 +73,7 @@ async function openOn(site: Site) {
   const subsystem = await protectSubsystem.open({
     config: { policyLabels: 'on', historyDays: 1 },
     datapath: {
+      onActivated: new Listeners(),
       enforcement: { context: { mode: 'default', groupOf: () => 1 } },
       endpoints: {
         list: () => [

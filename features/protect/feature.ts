@@ -43,6 +43,7 @@ import { Protector } from './protector.ts';
 import { withOneForScanners } from './review/decisions.ts';
 import { EntryFile } from './review/entry-file.ts';
 import { withOwnNames } from './review/own-names.ts';
+import { StoppedNeighbours } from './review/stopped-neighbours.ts';
 
 const ENTRY_FILE = 'review.json';
 const DAY_SECONDS = 86_400;
@@ -83,6 +84,8 @@ export const protectSubsystem = defineSubsystem({
   ],
   open: ({ config, extensions, datapath, policyLabels, ps, ...inputs }) => {
     const nameSources = { ...inputs, datapath };
+    const neighbours = new StoppedNeighbours(datapath.endpoints);
+    datapath.onActivated.add(async () => neighbours.update());
     const protector = new Protector({
       policy: inputs.policy,
       nodeName: config.nodeName,
@@ -91,6 +94,7 @@ export const protectSubsystem = defineSubsystem({
       context: datapath.enforcement.context,
       rulesOf: (labels) => policyLabels.rulesOf(labels),
       members: () => listMembers(datapath, inputs.endpoints),
+      isOfStoppedNeighbour: (flow) => neighbours.has(flow),
       isOfContainer: (address) => datapath.endpoints.hasAddress(address),
       withOwnNames: (flow) => withOwnNames(nameSources, flow),
       blockListOf: (name) => inputs.blockedNames.listOf(name),
@@ -117,7 +121,12 @@ export const protectSubsystem = defineSubsystem({
           ? undefined
           : protectStatus(protector, async () => (await ps.listHere()).containers),
     };
-    return { protector, routes: protectRoutes(protector, inputs.audited), status };
+    return {
+      protector,
+      serve: () => neighbours.update(),
+      routes: protectRoutes(protector, inputs.audited),
+      status,
+    };
   },
 });
 

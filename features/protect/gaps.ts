@@ -27,6 +27,12 @@ export function listedSelector({ project, service, series, name }: api.ListedCon
   return service === '' ? { [NAME_LABEL]: name } : { [SERVICE_LABELS[0]]: service, [PROJECT_LABEL]: project };
 }
 
+/** Returns when a container has started; NaN if that is unknown. While it starts, Docker has the year 1. */
+export function startOf({ startedAt = '' }: api.ListedContainer): number {
+  const time = Date.parse(startedAt);
+  return time > 0 ? time : Number.NaN;
+}
+
 const withReasons = (name: string, reasons: readonly { message: string }[]): string =>
   `${name} (${reasons.map(({ message }) => message).join(', ')})`;
 

@@ -56,9 +56,9 @@ function withScopes({ scopes, lines }: Protection, changed: readonly Scope[]): P
 }
 
 function planEntries(view: PolicyView, about: About, request: api.ProtectionRequest, facts: Facts): Plan {
-  const { lines, scopes } = planAddition(view, { ...about, since: timeText(facts.now) }, request);
+  const { lines, scopes, notes } = planAddition(view, { ...about, since: timeText(facts.now) }, request);
   const plan = withScopes({ ...view.protection, lines: [...view.protection.lines, ...lines] }, scopes);
-  return { ...plan, closes: closing(view, plan.protection, about.known, facts) };
+  return { ...plan, notes, closes: closing(view, plan.protection, about.known, facts) };
 }
 
 function* planStates(

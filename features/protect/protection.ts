@@ -104,7 +104,7 @@ export function findScope(scopes: readonly Scope[], selector: Selector): Scope |
   const key = serviceKey(found.selector);
   const service = selector[key];
   if (service === undefined || found.services.includes(service)) return found;
-  const { since, autoSeconds } = found;
+  const { learnedSince: since = found.since, autoSeconds } = found;
   return {
     selector: { [key]: service, ...found.selector },
     state: 'learning',
@@ -158,7 +158,7 @@ export function lineKey(line: Line): string {
 export function scopeView({
   selector,
   services: _services,
-  awaitsStart: _awaitsStart,
+  learnedSince: _learnedSince,
   isNew: _isNew,
   ...scope
 }: Scope): api.ProtectedScope {

@@ -3,7 +3,14 @@
  * writes that as one revision of the policy. The plan is computed again if another host has changed the policy meanwhile.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type api, describeError, inTurns, isSameJson, Listeners } from '../../base/core/index.ts';
+import {
+  type api,
+  describeError,
+  inTurns,
+  isSameJson,
+  Listeners,
+  type Steps,
+} from '../../base/core/index.ts';
 import type { PolicyRepository } from '../../network/index.ts';
 import { namedBy } from '../../observe/index.ts';
 import {
@@ -42,6 +49,7 @@ import {
   type Protection,
   scopeView,
   selectorKey,
+  timeText,
 } from './protection.ts';
 import { withNotes } from './ps-notes.ts';
 import { findChoices } from './review/choices.ts';
@@ -62,7 +70,9 @@ const NOTHING_SEEN: Seen = {
 };
 
 export interface ProtectorSources
-  extends ViewSources, Pick<EntrySources, 'members' | 'withOwnNames' | 'isOfContainer'> {
+  extends
+    ViewSources,
+    Pick<EntrySources, 'members' | 'withOwnNames' | 'isOfContainer' | 'isOfStoppedNeighbour'> {
   policy: PolicyRepository;
   nodeName: string;
   questions: HostQuestions;
@@ -95,6 +105,7 @@ export class Protector {
       members: () => sources.members(),
       withOwnNames: (flow) => sources.withOwnNames(flow),
       isOfContainer: (address) => sources.isOfContainer(address),
+      isOfStoppedNeighbour: (flow) => sources.isOfStoppedNeighbour(flow),
       keepMs: sources.historySeconds * 1000,
     });
     this.withdrawal = new Withdrawal({
@@ -157,7 +168,7 @@ export class Protector {
     });
     const views = distinct([...scopes, ...inherited]).map((scope) => {
       const wait = waits.get(selectorKey(scope.selector));
-      return { ...scopeView(scope), ...(wait && { waitsFor: wait.waitsFor }) };
+      return { ...scopeView(scope), ...(wait && { since: timeText(wait.since), waitsFor: wait.waitsFor }) };
     });
     return { scopes: views, rules: lines.map(lineView) };
   }
@@ -179,13 +190,11 @@ export class Protector {
     const { facts, reports } = await this.#collect('change', ['enforce', 'trial'].includes(request.action));
     // Ending all protection leaves no rule that an earlier release would refuse.
     if (request.action !== 'off' || request.all !== true) requireRelease(reports);
-    let late: OpenEntry[] = [];
-    const result = await this.#apply(async (view) => {
-      const plan = await inTurns(planChange(view, request, facts));
-      late = entriesFor(view, plan.late ?? [], reports.entries);
-      return plan;
-    }, request.dryRun);
-    if (request.dryRun !== true) this.entries.reopen(late);
+    const result = await this.#applyLearned(
+      (view) => planChange(view, request, facts),
+      facts,
+      request.dryRun,
+    );
     const absent = reports.unavailable.map(
       ({ node }) => `host ${node} does not answer, so its containers and connections are not included`,
     );
@@ -256,7 +265,7 @@ export class Protector {
   async takeStep(step: DueWait['step'], waits: readonly DueWait[]): Promise<api.ProtectionChange> {
     const { facts, reports } = await this.#collect('change', step === 'trial');
     requireRelease(reports);
-    const change = await this.#apply((view) => inTurns(planSteps(view, step, waits, facts)));
+    const change = await this.#applyLearned((view) => planSteps(view, step, waits, facts), facts);
     if (change.scopes.length > 0) this.onStep.emit(change);
     return change;
   }
@@ -279,6 +288,23 @@ export class Protector {
       this.#apply(async ({ protection }) => ({
         protection: withServices(protection, knownContainers(protection, facts)),
       }));
+  }
+
+  /** Applies a plan. The connections that have passed, but for which it leaves out the lines, get an entry in the review. */
+  async #applyLearned(
+    plan: (view: PolicyView) => Steps<Plan>,
+    { entries }: Facts,
+    isDry = false,
+  ): Promise<api.ProtectionChange> {
+    let late: OpenEntry[] = [];
+    const result = await this.#apply(async (view) => {
+      const planned = await inTurns(plan(view));
+      late = entriesFor(view, planned.late ?? [], entries);
+      return planned;
+    }, isDry);
+    if (!isDry)
+      this.entries.reopen(late, result.scopes.some(({ state }) => state === 'trial') ? 'trial' : 'denied');
+    return result;
   }
 
   async #collect(

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { readRulesFile } from './rules-file.ts';
 import { DB_OUT, enforcedSite, Site, WEB_API, WEB_DB } from './site.test-support.ts';
@@ -91,6 +92,7 @@ test('a mistake is refused with its line and the right form', () => {
     ['- api.example:443/tcp', '- a.example:443, b.example:443', /not one peer/],
   ] as const)
     assert.throws(() => readRulesFile(FILE.replace(from, to), 'rules.yaml'), message);
+  assert.deepEqual(readRulesFile('[]', 'f').scopes, []);
   assert.throws(() => readRulesFile('containers: {db: {egress: []}}', 'f'), /has no state/);
 });
 
@@ -99,4 +101,9 @@ test('the file of one service has its state, and leaves the rest of its project'
   const { file } = site.protector.export(['shop/db']);
   assert.match(file, /db:\n +state: enforced\n +ingress:/);
   assert.deepEqual((await apply(site, file)).removed, []);
+});
+
+test('the example of the reference is valid', () => {
+  const page = readFileSync(new URL('../../../docs/reference/protect.md', import.meta.url), 'utf8');
+  assert.equal(readRulesFile(/^```yaml\n([^]*?)^```/m.exec(page)![1]!, 'f').lines.length, 4);
 });

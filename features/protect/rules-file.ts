@@ -109,6 +109,7 @@ function exactDuration(seconds: number): string {
 export function readRulesFile(text: string, name: string): RulesFile {
   const file: RulesFile = { scopes: [], lines: [], named: [] };
   for (const document of readDocuments(text, name)) {
+    if (document.isList() && document.list().length === 0) continue;
     const { others, ...sections } = members(document, {
       known: ['others', ...(Object.keys(SECTIONS) as (keyof typeof SECTIONS)[])],
     });

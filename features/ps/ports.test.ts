@@ -19,7 +19,7 @@ function web(endpoint: Sketch<EndpointView> = {}, published: string[] = []): Wor
 
 function factsOf(byRules: string[], byFirewall = ['all'], more: Sketch<PortFacts> = {}): PortFacts {
   return sketchOf<PortFacts>({
-    verdicts: { clientsOf: () => ({ openTo: byRules, except: [] }) },
+    verdicts: { clientsOf: () => ({ openTo: byRules, except: [] }), admitsHidden: () => false },
     firewall: () => ({ openTo: byFirewall, except: [] }),
     services: [],
     ...more,

@@ -66,7 +66,8 @@ function isHidden(client: string, binding: Binding, facts: PortFacts): boolean {
   if (endpoint?.port === undefined || isLoopback(address) || [endpoint.ipv4, endpoint.ipv6].includes(address))
     return false;
   const isReplaced = LOCAL.includes(client) || (client.includes(':') && !endpoint.ipv6);
-  return isReplaced && !withClients({ ...binding, skipsFirewall: true }, facts).openTo.includes('all');
+  const { openTo } = withClients({ ...binding, skipsFirewall: true }, facts);
+  return isReplaced && !openTo.includes('all') && !openTo.includes('hidden');
 }
 
 function listBindings({ endpoints, ports, networks }: Workload, facts: PortFacts): Binding[] {
@@ -115,16 +116,12 @@ function withClients(binding: Binding, { verdicts, firewall, isAudited }: PortFa
   const byRules =
     endpoint === undefined || endpoint.audit || isAudited
       ? EVERYONE
-      : verdicts.clientsOf(
-          { id: endpoint.identity, labels: endpoint.labels },
-          { protocol: PROTOCOLS[protocol], port },
-          ipFamily(address),
-        );
+      : clientsByRules(verdicts, endpoint, { protocol: PROTOCOLS[protocol], port }, address);
   const view = { address, hostPort, port, protocol } as const;
   if (isLoopback(address))
     return {
       ...view,
-      openTo: byRules.openTo.some((each) => each === 'all' || each === 'host') ? ['host'] : [],
+      openTo: byRules.openTo.some((each) => ['all', 'host', 'hidden'].includes(each)) ? ['host'] : [],
       except: [],
     };
   const byFirewall = binding.skipsFirewall
@@ -134,11 +131,25 @@ function withClients(binding: Binding, { verdicts, firewall, isAudited }: PortFa
   return { ...view, openTo: commonClients(byRules.openTo, byFirewall.openTo), except };
 }
 
+/** Docker relays all IPv6 clients to a container without IPv6, so the entry `hidden` admits these too. */
+function clientsByRules(
+  verdicts: Verdicts,
+  endpoint: EndpointView,
+  port: { protocol: number; port: number },
+  address: string,
+): Openness {
+  const [subject, family] = [{ id: endpoint.identity, labels: endpoint.labels }, ipFamily(address)];
+  const { openTo, except } = verdicts.clientsOf(subject, port, family);
+  if (endpoint.port === undefined || openTo.includes('all') || !verdicts.admitsHidden(subject, port))
+    return { openTo, except };
+  return { openTo: [...(family === 6 && !endpoint.ipv6 ? ['::/0'] : []), ...openTo, 'hidden'], except };
+}
+
 function commonClients(byRules: string[], byFirewall: string[]): string[] {
   if (byFirewall.includes('all') || byFirewall.includes('world')) return byRules;
   if (byRules.includes('all')) return [...byFirewall, ...LOCAL];
   const common = byRules.flatMap((client) =>
-    LOCAL.includes(client) ? client : byFirewall.flatMap((other) => overlap(client, other)),
+    [...LOCAL, 'hidden'].includes(client) ? client : byFirewall.flatMap((other) => overlap(client, other)),
   );
   return [...new Set(common)];
 }

@@ -120,6 +120,11 @@ test('a public port on a bridge names the remedy for the clients that Docker hid
   );
 });
 
+test('a port that admits hidden clients says so, and that it is open to all of IPv6', async () => {
+  const [container] = (await list({ ...ON_BRIDGE, labels: ['ingress=hidden:80'] })).containers;
+  assert.deepEqual([container!.ports[0]!.openTo, container!.advice], [['::/0', 'hidden'], undefined]);
+});
+
 test('a container has its start, and on a bridge advice after drops at a router', async () => {
   const dropped = { labels: [], reasonCode: DROP_NOT_ROUTABLE };
   const [bridged] = (await list({ ...ON_BRIDGE, ...dropped })).containers;

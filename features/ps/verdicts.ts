@@ -12,6 +12,7 @@ import {
   type Openness,
   type Peer,
   PEER_ANY,
+  PEER_HIDDEN,
   PUBLIC_NAMES,
   type Query,
   resolve,
@@ -125,8 +126,25 @@ export class Verdicts {
     return { openTo: [...allowed, ...hosts, ...(hasContainers ? ['containers'] : [])], except };
   }
 
+  /** Whether the rules admit the clients that Docker hides at a port on a bridge. */
+  admitsHidden(subject: Peer, port: Pick<Query, 'protocol' | 'port'>): boolean {
+    const client = {
+      peer: reserved('world'),
+      sameNetwork: false,
+      published: true,
+      bridged: true,
+      hidden: true,
+    };
+    return this.#allows(subject, { ...port, direction: 'ingress', ...client });
+  }
+
   #allows(subject: Peer, query: Query): boolean {
-    const peers = [query.peer.id, classifyPeer(query.peer, query.sameNetwork), PEER_ANY];
+    const peers = [
+      query.peer.id,
+      classifyPeer(query.peer, query.sameNetwork),
+      PEER_ANY,
+      ...(query.hidden ? [PEER_HIDDEN] : []),
+    ];
     const entries = this.#sources.policyMap.entriesFor(subject.id, peers);
     return entries.length > 0 && decide(entries, query).verdict === 'allow';
   }

@@ -67,7 +67,11 @@ function seenContainer(names: EndNames, flow: FlowEnds, end: 'source' | 'destina
   const container = identity === RESERVED.host ? undefined : containerAt(names, flow[end]);
   const isBridgedEnd = ({ isBridged, addresses }: Endpoint): boolean =>
     isBridged === true && (addresses.includes(flow.source) || addresses.includes(flow.destination));
-  return container && isOutside(identity) && names.endpoints().some(isBridgedEnd) ? undefined : container;
+  if (container === undefined || !isOutside(identity) || !names.endpoints().some(isBridgedEnd))
+    return container;
+  // A server on the client's own bridge has counted as the world only because it was still starting.
+  const client = end === 'destination' ? containerAt(names, flow.source) : undefined;
+  return client?.networks.some((network) => container.networks.includes(network)) ? container : undefined;
 }
 
 /**

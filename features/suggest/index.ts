@@ -9,6 +9,7 @@
 export { collectSuggestions, type Seen, type Tolerance } from './all-hosts.ts';
 export { exactPeer, serviceId } from './peers.ts';
 export { ALL_LOOKUPS, hasPort, INTERNET, isDnsEntry, isInInternet, isInternet } from './entry-kinds.ts';
+export { isSharedPattern } from './patterns.ts';
 export { learnServices } from './learner.ts';
 export { findRanges, MIN_PORTS, portRanges } from './port-ranges.ts';
 export { type ObservationQuery } from './observations.ts';

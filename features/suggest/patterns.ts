@@ -16,6 +16,9 @@ export interface Pattern {
   isShared: boolean;
 }
 
+/** Whether strangers can get a name that a pattern matches. */
+export const isSharedPattern = (text: string): boolean => matchesOtherOwners(text) || SHARED.test(text);
+
 /** Returns the patterns for the numbered names among these, by name. */
 export function findPatterns(names: Iterable<string>): Map<string, Pattern> {
   const numbered = [...new Set(names)].filter((name) => /^[^.]*\d[^.]*\./.test(name) && isPeerName(name));
@@ -23,7 +26,7 @@ export function findPatterns(names: Iterable<string>): Map<string, Pattern> {
   for (const [text, group] of Map.groupBy(numbered, (name) => name.replace(/^[^.]*/, '*'))) {
     if (group.length < MIN_NAMES || !text.slice(2).includes('.')) continue;
     const reason = `it has used ${group.length} names such as ${group.toSorted()[0]}`;
-    const pattern = { text, reason, isShared: matchesOtherOwners(text) || SHARED.test(text) };
+    const pattern = { text, reason, isShared: isSharedPattern(text) };
     for (const name of group) patterns.set(name, pattern);
   }
   return patterns;

@@ -20,6 +20,7 @@ const withLabels = (labels: unknown): string => JSON.stringify({ services: { exa
 /** Completes a YAML example to a file. Returns none for an example without rules, such as settings or a recipe. */
 function filesOfBlock(block: string): string[] {
   const value = parse(block) as Record<string, unknown> & { metadata?: { annotations?: unknown } };
+  if ('projects' in value) return []; // a file of weir protect, which has its own test
   if (Array.isArray(value) || 'services' in value || 'networks' in value) return [block];
   if ('labels' in value) return [withLabels(value['labels'])];
   if ('metadata' in value) return [withLabels(value.metadata?.annotations)];

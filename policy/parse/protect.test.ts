@@ -11,7 +11,7 @@ test('the field protect is kept whole, and one that was edited wrongly is refuse
     since: 't',
     until: 'u',
     autoSeconds: 5,
-    awaitsStart: true,
+    learnedSince: 'l',
     services: ['web'],
   };
   const entry = { action: 'deny', entry: 'a.io', decision: 'd', group: 'g', until: 'u', reason: 'r' };

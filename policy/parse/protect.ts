@@ -18,8 +18,8 @@ function texts<Key extends string>(fields: Partial<Record<Key, Field>>): Partial
 }
 
 function parseScope(field: Field): ProtectScope {
-  const known = ['state', 'since', 'until', 'autoSeconds', 'awaitsStart', 'services'] as const;
-  const { state, since, until, autoSeconds, awaitsStart, services } = members(field, { known });
+  const known = ['state', 'since', 'until', 'autoSeconds', 'learnedSince', 'services'] as const;
+  const { state, since, until, autoSeconds, learnedSince, services } = members(field, { known });
   if (since === undefined) return field.fail('has no since', HINT);
   const seconds = Number(autoSeconds?.numberOrText());
   if (autoSeconds !== undefined && !(seconds >= 1)) autoSeconds.fail('is no number of seconds', HINT);
@@ -28,7 +28,7 @@ function parseScope(field: Field): ProtectScope {
     since: since.text(),
     ...(until && { until: until.text() }),
     ...(autoSeconds && { autoSeconds: seconds }),
-    ...(awaitsStart?.boolean() === true && { awaitsStart: true }),
+    ...(learnedSince && { learnedSince: learnedSince.text() }),
     ...(services && { services: services.list().map((each) => each.text()) }),
   };
 }

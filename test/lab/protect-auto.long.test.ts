@@ -188,10 +188,15 @@ test('--auto enforces a running service after its next start, a job, and the nex
   );
   await release('b82d6e0');
   await remove(host, 'blog-4f1c9a7');
-  await waitFor(/^blog--lab +enforced.*\ncurl--lab +enforced.*\nshop +enforced.*\nRules/m, 'blog-b82d6e0');
+  await waitFor(
+    /^blog--lab +enforced.*\ncurl-\w{4}--lab +enforced.*\nshop +enforced.*\nRules/m,
+    'blog-b82d6e0',
+  );
   assert.match(host.agentLog(), /in \d+s, weir enforces/);
   await release('07d3c11');
   await Promise.all([use(host), job('db'), fetches(host, 'blog-07d3c11', 'db')]);
   assert.equal(await works(host, 'blog-07d3c11', '11.0.0.7'), false);
-  await assert.rejects(job('11.0.0.7'));
+  // Another command is another series, which learns, and which the enforced server does not accept.
+  await job('api.example');
+  await assert.rejects(job('db/index.html'));
 });

@@ -92,8 +92,8 @@ test('a later service takes its steps too, but its port for the internet needs a
   assert.equal(await passDays(9), 'shop enforced');
   site.run('shop/admin');
   publish(site, 'shop/admin', '9000:80');
-  const use = (): void => site.expect(['203.0.113.5 shop/admin 80', 'shop/admin shop/db 5432']);
-  assert.equal(await passDays(12, use), 'shop enforced, shop/admin trial');
+  site.expect(['203.0.113.5 shop/admin 80', 'shop/admin shop/db 5432']);
+  assert.equal(await passDays(12), 'shop enforced, shop/admin trial');
   assert.deepEqual(await site.open(), ['trial world shop/admin 80/tcp']);
   await site.decide('deny', 'trial world shop/admin 80/tcp');
   assert.equal(await passDays(2), 'shop enforced');
@@ -126,4 +126,54 @@ test('no step is taken while a host is missing, by another host than the first, 
   site.hosts.clear();
   await site.protect('trial', { names: ['shop'] });
   assert.equal(await passDays(10), 'shop trial');
+});
+
+test('a port of a service that joins a partly enforced project needs a decision too', async () => {
+  const { site, passDays } = await autoSite();
+  await passDays(5);
+  site.expect([WEB_API]);
+  assert.match(await passDays(5), /db enforced, shop\/web trial/);
+  site.run('shop/cache');
+  site.expect(['203.0.113.5 shop/cache 80']);
+  assert.match(await passDays(12), /cache trial/);
+  assert.ok((await site.open()).includes('trial world shop/cache 80/tcp'));
+});
+
+test('a job keeps what it has learned when the rest of its project is enforced', async () => {
+  const { site, passDays } = await autoSite(['shop/db', 'shop/job']);
+  const uses = ['shop/job shop/db 5432', 'shop/job monthly.example 443'];
+  site.expect(uses);
+  site.members.delete('shop/job');
+  assert.equal(await passDays(9), 'shop enforced, shop/job learning');
+  await site.protect('enforce', { names: ['shop'] });
+  site.run('shop/job');
+  site.expect(uses, ['shop/job ads.example 443']);
+});
+
+test('a container that is just starting is not announced, and has learned only since then', async () => {
+  const { site, said, passDays } = await autoSite([]);
+  await passDays(20);
+  site.run('shop/web');
+  publish(site, 'shop/web');
+  site.listed[0]!.startedAt = '0001-01-01T00:00:00Z';
+  await passDays(0.25);
+  const { scopes } = await site.protector.list();
+  assert.deepEqual([said, Date.parse(scopes.at(-1)!.since)], [[], site.now]);
+});
+
+test('a start at the moment of a step counts, and replaces the addresses that stood for names', async () => {
+  const { site, passDays } = await autoSite(['shop/web'], (each) => each.restart('shop/web'));
+  site.expect(['shop/web 198.51.100.1 443']);
+  await passDays(4);
+  site.listed[0]!.startedAt = new Date(site.now - 1).toISOString();
+  site.expect([WEB_API]);
+  assert.equal(await passDays(10), 'shop enforced');
+  site.expect([WEB_API], ['shop/web 198.51.100.1 443']);
+});
+
+test('a whole DNS server is announced as wider', async () => {
+  const { site, said, passDays } = await autoSite(['unbound']);
+  site.expect(['unbound 198.51.100.53 53']);
+  await passDays(5);
+  assert.match(said.join(), /198\.51\.100\.53:53\/tcp is wider .*any name/);
 });

@@ -47,11 +47,12 @@ export class Schedule {
   }
 
   /** Returns what each service waits for, as a text that follows "waits for". */
-  async describe(): Promise<{ selector: Selector; waitsFor: string }[]> {
+  async describe(): Promise<{ selector: Selector; since: number; waitsFor: string }[]> {
     if (this.intervalMs === undefined) return [];
     const { waits, now } = await this.#find();
     return waits.map((wait) => ({
       selector: wait.selector,
+      since: wait.since,
       waitsFor:
         'obstacle' in wait
           ? wait.obstacle
@@ -83,7 +84,9 @@ export class Schedule {
     return {
       now: facts.now,
       waits: waits.map((wait) =>
-        missing.length === 0 ? wait : { selector: wait.selector, quietMs: wait.quietMs, obstacle },
+        missing.length === 0
+          ? wait
+          : { selector: wait.selector, quietMs: wait.quietMs, since: wait.since, obstacle },
       ),
     };
   }
@@ -127,6 +130,11 @@ export function stepTexts({ scopes, added, closes = [] }: api.ProtectionChange):
   ];
   return [
     summary.join('; '),
+    ...rules.flatMap((rule) =>
+      rule.direction === 'ingress' && /^(world|hidden)\b/.test(rule.entry)
+        ? `${text(rule)} stays open to clients outside`
+        : [],
+    ),
     ...wider.map((rule) => `${text(rule)} is wider than what was seen: ${rule.reason}`),
   ];
 }

@@ -9,12 +9,14 @@ import {
   includes,
   isProject,
   type Known,
+  type Line,
   projectSelector,
   type Protection,
   type Scope,
   servicesIn,
   timeText,
 } from '../protection.ts';
+import { MISSED_LOOKUP } from '../reasons.ts';
 import type { Wait } from './waits.ts';
 
 export type DueWait = Extract<Wait, { step: string }>;
@@ -41,7 +43,16 @@ export function* planSteps(
       since: timeText(at),
       autoSeconds: quietMs / 1000,
     }));
-    return { scopes: changed, protection: { scopes: distinct([...scopes, ...changed]), lines } };
+    // What it still needs of these, it now learns again, with the names.
+    const isMissed = (line: Line): boolean =>
+      line.reason === MISSED_LOOKUP && changed.some(({ selector }) => includes(selector, line.selector));
+    return {
+      scopes: changed,
+      protection: {
+        scopes: distinct([...scopes, ...changed]),
+        lines: lines.filter((line) => !isMissed(line)),
+      },
+    };
   }
   const known = knownContainers(view.protection, facts);
   const targets = due.map(({ selector }) => selector);
@@ -55,7 +66,13 @@ function withWholeProjects({ scopes, lines }: Protection, known: readonly Known[
   for (const { selector: project } of distinct(
     scopes.map(({ selector }) => ({ selector: projectSelector(selector) })),
   )) {
-    const { autoSeconds, until, services = [] } = findScope(scopes, project) ?? {};
+    const {
+      autoSeconds,
+      until,
+      services = [],
+      since,
+      learnedSince = since,
+    } = findScope(scopes, project) ?? {};
     if (!isProject(project) || autoSeconds === undefined || until !== undefined) continue;
     const inner = scopes.filter(
       ({ selector, state }) => includes(project, selector) && !isProject(selector) && state !== 'off',
@@ -79,6 +96,8 @@ function withWholeProjects({ scopes, lines }: Protection, known: readonly Known[
       since: timeText(now),
       autoSeconds,
       services: names,
+      // A job that does not run now still learns.
+      ...(learnedSince && { learnedSince }),
     };
     result = distinct([...result.filter((scope) => !inner.includes(scope)), whole]);
   }

@@ -6,7 +6,7 @@
  * stays in trial until it starts again, and then learns once more.
  */
 import { namedBy } from '../../../observe/index.ts';
-import { listedSelector } from '../gaps.ts';
+import { listedSelector, startOf } from '../gaps.ts';
 import { entriesOf, type Facts, knownContainers } from '../known.ts';
 import {
   distinct,
@@ -34,7 +34,8 @@ const RETURN_PART = 1 / 8;
 
 type Next = { step: Exclude<Scope['state'], 'off'>; at: number } | { obstacle: string };
 
-export type Wait = { selector: Selector; quietMs: number } & Next;
+/** `since` is the time at which its state has begun. */
+export type Wait = { selector: Selector; quietMs: number; since: number } & Next;
 
 interface Subject {
   scope: Scope;
@@ -59,7 +60,7 @@ function listSelectors(protection: Protection, facts: Facts): Selector[] {
 export function findWaits(protection: Protection, facts: Facts, noticed: Map<string, number>): Wait[] {
   const listed = facts.listed.map((each) => ({
     labels: listedSelector(each),
-    start: Date.parse(each.startedAt ?? ''),
+    start: startOf(each),
   }));
   const running = new Set(knownContainers(protection, facts).map(({ selector }) => selectorKey(selector)));
   return listSelectors(protection, facts).flatMap((selector): Wait | [] => {
@@ -77,20 +78,27 @@ export function findWaits(protection: Protection, facts: Facts, noticed: Map<str
       starts: listed.flatMap(({ labels, start }) => (includes(selector, labels) && start) || []),
     };
     const key = selectorKey(selector);
-    const wait = hasRules(scope)
-      ? inTrial(subject)
-      : inLearning(subject, running.has(key), noticed.getOrInsert(key, facts.now));
-    return { selector, quietMs: subject.quietMs, ...wait };
+    const first = Math.min(
+      noticed.getOrInsert(key, facts.now),
+      ...subject.entries.map(({ firstSeen }) => firstSeen),
+      ...subject.starts,
+    );
+    const since = Math.max(Date.parse(scope.since), hasRules(scope) ? 0 : first);
+    return {
+      selector,
+      quietMs: subject.quietMs,
+      since,
+      ...(hasRules(scope) ? inTrial(subject) : inLearning(subject, running.has(key), since)),
+    };
   });
 }
 
-function inLearning({ scope, quietMs, entries, starts }: Subject, isRunning: boolean, noticed: number): Next {
+function inLearning({ quietMs, entries }: Subject, isRunning: boolean, began: number): Next {
   const firsts = entries.map(({ firstSeen }) => firstSeen);
   const last = Math.max(...entries.map(({ lastSeen }) => lastSeen));
   // A command that has run once, perhaps by hand, shows nothing about the next one.
   if (!isRunning && !(last - Math.min(...firsts) >= quietMs * RETURN_PART))
     return { obstacle: 'its next run' };
-  const began = Math.max(Date.parse(scope.since), Math.min(noticed, ...firsts, ...starts));
   return {
     step: 'trial',
     at: Math.min(Math.max(began, ...firsts) + quietMs, began + MOST_QUIET_TIMES * quietMs),
@@ -99,13 +107,14 @@ function inLearning({ scope, quietMs, entries, starts }: Subject, isRunning: boo
 
 function inTrial({ scope, quietMs, entries, starts }: Subject): Next {
   const since = Date.parse(scope.since);
-  const start = scope.awaitsStart ? Math.min(...starts.filter((each) => each > since)) : Infinity;
+  const learnedSince = isProject(scope.selector) ? undefined : scope.learnedSince;
+  const start = Math.min(...starts.filter((each) => each >= Date.parse(learnedSince ?? '')));
   const open = entries.filter(({ kind, firstSeen }) => kind !== 'new' && firstSeen < start);
   if (open.length > 0)
     return {
       obstacle: `your decision on ${open.length === 1 ? 'an entry' : `${open.length} entries`} of \`weir review\``,
     };
-  if (!scope.awaitsStart) return { step: 'enforced', at: since + quietMs };
+  if (learnedSince === undefined) return { step: 'enforced', at: since + quietMs };
   return start < Infinity
     ? { step: 'learning', at: start }
     : { obstacle: 'its next start, which an update or a reboot brings' };

@@ -155,7 +155,13 @@ test('a new connection needs a lookup of its names only while something learns, 
   const withOwnNames = context.mock.fn((each: api.Flow) => each);
   const entries = new OpenEntries({
     ...{ view: () => site.protector.view(), revision: () => site.policy.revision },
-    ...{ members: () => [], withOwnNames, isOfContainer: () => false, keepMs: 1_000 },
+    ...{
+      members: () => [],
+      withOwnNames,
+      isOfContainer: () => false,
+      isOfStoppedNeighbour: () => false,
+      keepMs: 1_000,
+    },
   });
   const occurrence = { time: 0n, sourcePort: 1, path: undefined, latencyMs: undefined };
   const allowed = { ...flow, type: 'policy-verdict', verdict: 'allowed' } as const;

@@ -5,8 +5,8 @@
 import { type api, Listeners, type Steps } from '../../../base/core/index.ts';
 import { assembleFlow, type FlowKind, namedBy, type Occurrence } from '../../../observe/index.ts';
 import type { PolicyView } from '../policy-view.ts';
-import { containerState, type Member, type Scope, selectorKey } from '../protection.ts';
-import { isNewcomer, isUndecided } from './choices.ts';
+import { containerState, DIRECTIONS, type Member, type Scope, selectorKey } from '../protection.ts';
+import { denialBy, isNewcomer, isUndecided } from './choices.ts';
 import {
   containerAt,
   fold,
@@ -43,6 +43,8 @@ export interface EntrySources {
   /** Returns a flow with only those DNS names for which a rule would help its client. */
   withOwnNames(flow: api.Flow): api.Flow;
   isOfContainer(address: string): boolean;
+  /** Whether a flow goes to the address of a container on a bridge while that is stopped. No rule would help its client. */
+  isOfStoppedNeighbour(flow: api.Flow): boolean;
   /** For how long an entry stays without a further flow. */
   keepMs: number;
 }
@@ -82,10 +84,15 @@ export class OpenEntries {
     for (const entry of entries) this.#insert(entry);
   }
 
-  /** Turns connections that have passed while learning, but have got no rule, into denials. They would be forgotten. */
-  reopen(entries: readonly OpenEntry[]): void {
+  /** Turns connections that have passed while learning, but have got no rule, into open entries. They would be forgotten. */
+  reopen(entries: readonly OpenEntry[], kind: 'trial' | 'denied'): void {
     const view = this.#currentView();
-    for (const entry of entries) this.#find(view, { ...entry, kind: 'denied' }, entry.lastSeen);
+    for (const entry of entries) {
+      // Either side may have recorded it.
+      const direction = DIRECTIONS.find((side) => denialBy(view, entry, side) !== undefined);
+      if (direction !== undefined)
+        this.#find(view, { ...entry, kind, flow: { ...entry.flow!, direction } }, entry.lastSeen);
+    }
   }
 
   addFlow(flow: FlowKind, occurrence: Occurrence): void {
@@ -124,6 +131,7 @@ export class OpenEntries {
   }
 
   #entryFor(view: PolicyView, kind: FlowKind, flow: api.Flow, time: number): OpenEntry | undefined {
+    if (this.#sources.isOfStoppedNeighbour(flow)) return undefined;
     const ends = [flow.source, flow.destination];
     for (const end of ends)
       if (this.#stateOf(view, end) === 'learning') this.#noteNewcomer(view, memberAt(end), time);

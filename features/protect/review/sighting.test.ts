@@ -94,6 +94,7 @@ test('a refused lookup is listed without a port, unless the resolver has asked b
   const lookUp = (dnsName: string, more = {}) => entryOf({ direction: 'egress', dnsName, ...more });
   const searchDomain = 'corp.example';
   assert.equal(lookUp('git.corp.example', { searchDomain }), 'app3 -> git.corp.example lookup');
+  assert.equal(lookUp('_http._tcp.deb.example'), undefined);
   assert.equal(lookUp('pypi.org.corp.example', { searchDomain }), undefined);
   assert.deepEqual([lookUp('db'), lookUp('9.113.0.203.in-addr.arpa')], [undefined, undefined]);
 });

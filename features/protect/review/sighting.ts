@@ -65,9 +65,9 @@ function isSettled(flow: api.Flow, kind: Sighting['kind']): boolean {
   return name !== undefined && isStrayLookup(name, flow.searchDomain);
 }
 
-/** Whether a resolver has asked by itself: in reverse, for a stopped container, or with a search domain after a full name. */
+/** Whether a resolver has asked by itself: in reverse, for a stopped container, for the SRV record of a site, as apt does, or with a search domain after a full name. */
 function isStrayLookup(name: string, searchDomain: string | undefined): boolean {
-  if (!isDnsName(name) || /\.(in-addr|ip6)\.arpa$/.test(name)) return true;
+  if (!isDnsName(name) || /^_https?\._tcp\.|\.(in-addr|ip6)\.arpa$/.test(name)) return true;
   return searchDomain !== undefined && name.slice(0, -searchDomain.length - 1).includes('.');
 }
 

@@ -51,7 +51,7 @@ test('a lookup that would be refused is listed until its connection is, and that
 test('a broadcast that only its receiver would deny is an entry of that receiver', async () => {
   const site = await triedSite();
   site.connect(DB_WEB);
-  const flow = { ...site.protector.entries.list()[0]!.flow!, protocol: 'UDP', broadcast: true } as const;
+  const flow = { ...site.protector.entries.list().at(-1)!.flow!, protocol: 'UDP', broadcast: true } as const;
   await site.protect('add', { names: ['shop/db'], entries: ['broadcast'] });
   const { client, server } = trialSighting(site.protector.view(), flow, new Set())!;
   assert.deepEqual([client, server], ['broadcast', 'shop/web']);

@@ -38,7 +38,7 @@ test('a client outside gets only the published range, and a container the high p
   );
 });
 
-test('a refused lookup can be allowed for HTTPS alone, and a pattern that strangers share says so', async () => {
+test('a refused lookup can be allowed for HTTPS alone, but not as a pattern that strangers share', async () => {
   const site = await enforcedSite();
   site.connect('shop/db me.github.io 443');
   const lookup = toSighting(
@@ -48,9 +48,8 @@ test('a refused lookup can be allowed for HTTPS alone, and a pattern that strang
   const widths = findWidths(lookup, findChoices(site.protector.view(), lookup).allow, []);
   assert.deepEqual(
     widths.map(({ name, lines }) => `${name} ${lines[0]!.entry}`),
-    ['https me.github.io:443/tcp', 'pattern *.github.io', 'internet internet'],
+    ['https me.github.io:443/tcp', 'internet internet'],
   );
-  assert.match(widths[1]!.note!, /strangers/);
 });
 
 test('a group has the entries of one service for one domain, and is decided and undone at once', async () => {

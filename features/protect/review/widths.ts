@@ -4,8 +4,7 @@
  */
 import type { api } from '../../../base/core/index.ts';
 import { splitItem } from '../../../policy/index.ts';
-import { matchesOtherOwners } from '../../secrets/index.ts';
-import { portRanges } from '../../suggest/index.ts';
+import { isSharedPattern, portRanges } from '../../suggest/index.ts';
 import { INTERNET, isDnsEntry } from '../entries.ts';
 import { listedSelector } from '../gaps.ts';
 import { includes, type Line } from '../protection.ts';
@@ -25,14 +24,13 @@ const withPeer = (line: Line, peer: string): Line => ({
 
 function ofName({ server, port }: Sighting, line: Line): Width[] {
   const pattern = server.replace(/^[^.]*/, '*');
-  const note = matchesOtherOwners(pattern) ? { note: 'strangers can get such a name too' } : {};
+  // A pattern under which strangers can get a name needs `--add`, which asks first.
+  const isOwn = pattern.slice(2).includes('.') && !isSharedPattern(pattern);
   return [
     ...(port === LOOKUP
       ? [{ name: 'https' as const, lines: [{ ...line, entry: `${server}:443/tcp` }] }]
       : []),
-    ...(pattern.slice(2).includes('.')
-      ? [{ name: 'pattern' as const, lines: [withPeer(line, pattern)], ...note }]
-      : []),
+    ...(isOwn ? [{ name: 'pattern' as const, lines: [withPeer(line, pattern)] }] : []),
   ];
 }
 
