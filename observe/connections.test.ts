@@ -45,10 +45,11 @@ test('keeps one entry for repeated connections, with the time of the last one', 
   assert.equal(list(2_000).length, 2);
 });
 
-test('ignores replies, and protocols without ports', () => {
+test('ignores replies, late packets, and protocols without ports', () => {
   const { add, list } = open();
   add({ destination: '10.0.0.2', ctState: CtState.CT_REPLY });
   add({ destination: '10.0.0.2', protocol: 1 });
+  add({ destination: '10.0.0.2', ctState: CtState.CT_NEW, tcpFlags: 0x11 });
   assert.deepEqual(list(), []);
 });
 

@@ -22,6 +22,7 @@ import { ResolvedNames } from './flows/resolved-names.ts';
 import { type HostClient, HostClients, mayBePrivate } from './host-clients.ts';
 import { RequestLog, type RequestLogOptions, type SavedRequests } from './requests/request-log.ts';
 import type { ConnectionEnds, SeenConnection, WithNames } from './seen-connection.ts';
+import { tcpFlagNames } from './protocol.ts';
 
 /** The most attempts that can wait for the server's answer. Beyond it, the oldest one is dropped. */
 const MAX_ANSWERS = 2_000;
@@ -160,7 +161,7 @@ export class ConnectionLog {
   add(event: FlowEvent): void {
     if (event.type !== EventType.EVENT_POLICY_VERDICT || event.ctState === CtState.CT_REPLY) return;
     const isDenied = event.reason !== 0 && event.audit === 0;
-    if (isDenied || !PROTOCOLS_WITH_PORTS.has(event.protocol)) return;
+    if (isDenied || !PROTOCOLS_WITH_PORTS.has(event.protocol) || isLatePacket(event)) return;
     const now = this.#options.now();
     if (this.#isRepeated(event, now)) return;
     if (!this.#countEvent(now))
@@ -382,4 +383,13 @@ export class AwaitedAnswers {
       if (now !== undefined) each.nextCheck = now + Math.min(now - each.start, LONGEST_PAUSE_MS);
     }
   }
+}
+
+/** Whether a TCP packet belongs to a connection that has ended. A server's last packets would make it look like the client. */
+function isLatePacket({ protocol, ctState, tcpFlags }: FlowEvent): boolean {
+  return (
+    protocol === TCP &&
+    ctState === CtState.CT_NEW &&
+    tcpFlagNames(tcpFlags).some((flag) => flag === 'ACK' || flag === 'RST')
+  );
 }

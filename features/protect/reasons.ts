@@ -4,7 +4,7 @@ import { isBareAddress } from './bridge-notes.ts';
 import { isDnsEntry } from './entries.ts';
 import { includes, type Line, listKey, type Selector } from './protection.ts';
 
-export const MISSED_LOOKUP = 'it ran before learning, so this address stands for a name until its next start';
+export const MISSED_LOOKUP = 'it ran before learning, so weir keeps this address only until its next start';
 const ANY_LOOKUP = 'it can look up any name at this server';
 
 /** `unstarted` has the services that will learn again after their next start. */

@@ -92,6 +92,15 @@ for (const [what, client, patienceMs] of [
     assert.equal(await outcomeOf(waiting), undefined);
   });
 
+test("a query to Docker's server waits long for rules that it lacks, and otherwise not at all", async (context) => {
+  const { clients, pass } = open(context, {});
+  const waiting = clients.prepareForwarded(CLIENT, SERVER, UDP);
+  await pass(LONG_MS - 1);
+  assert.equal(await outcomeOf(waiting), 'waiting');
+  clients.set('key', clientWith({ paths: new Map([[pathKey({ ...PATH, isOfDocker: true }), ALL]]) }));
+  assert.equal(clients.prepareForwarded(CLIENT, SERVER, UDP), undefined);
+});
+
 test('queries share an open question, and the same one is asked at most every 100 ms', async (context) => {
   const { clients, asked, pass, reply } = open(context);
   const first = clients.refresh(CLIENT, LONG_MS);

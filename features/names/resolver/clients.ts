@@ -78,6 +78,15 @@ export class Clients {
     return this.refresh(address, rules.on(path) === undefined ? LONG_MS : BRIEF_MS, path);
   }
 
+  /**
+   * Returns a promise if a query to Docker's server lacks its rules. That happens while a container starts: the agent
+   * describes it before Docker has stored its servers.
+   */
+  prepareForwarded(address: string, server: string, protocol: number): Promise<unknown> | undefined {
+    const path = { server, protocol, isOfDocker: true };
+    return this.at(address)?.on(path) === undefined ? this.refresh(address, LONG_MS, path) : undefined;
+  }
+
   /** Asks the agent for the current items of a client, unless it has just sent them. */
   refresh(client: string, patienceMs: number, path?: QueryPath): Promise<unknown> | undefined {
     const [key, now] = [`${client} ${path && pathKey(path)}`, monotonicClock.now()];

@@ -25,7 +25,7 @@ async function serve(context: TestContext, change: Partial<Served> = {}) {
   const idle = Object.assign(new EventEmitter(), { close() {}, connect() {}, send() {} });
   const parts = sketchOf<ServerParts>({
     maps: { unanswered: { entries: () => [].values() } },
-    clients: { forwarded: () => ALLOWED },
+    clients: { forwarded: () => ALLOWED, prepareForwarded: () => undefined },
     blocked: { refuse: () => undefined },
     namesOf: () => (name) => (name === '\x03web\x04test' ? ['10.0.0.9'] : undefined),
     report: (response) => void reported.push(describeResponse(response)),

@@ -107,13 +107,12 @@ export class DockerServer {
       replicasOf: (name) => (this.#served.hasReplicas ? this.#remote.of(name)?.replicas : undefined),
       remoteNameAt: (name) => (this.#served.hasReplicas ? this.#remote.of(name)?.container : undefined),
       prepare: (name, protocol) => {
-        const { address, hasReplicas } = this.#served;
+        const { address, hasReplicas, servers } = this.#served;
         const isLikely = hasReplicas && (/\.(arpa|weir)$/.test(name) || this.#isInMap(name, resolve));
         const remote = hasReplicas ? this.#remote.prepare(address, name, isLikely) : undefined;
-        return (
-          remote ??
-          (this.#mayBeNew(name, protocol) ? this.#parts.clients.refresh(address, BRIEF_MS) : undefined)
-        );
+        if (remote !== undefined || !this.#mayBeNew(name, protocol)) return remote;
+        const { clients } = this.#parts;
+        return clients.prepareForwarded(address, servers[0]!, protocol) ?? clients.refresh(address, BRIEF_MS);
       },
     };
   }

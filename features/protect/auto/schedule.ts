@@ -116,7 +116,7 @@ export function stepTexts({ scopes, added, closes = [] }: api.ProtectionChange):
   const states = {
     enforced: 'enforced',
     trial: 'in trial',
-    learning: 'learning again, because it has started',
+    learning: 'learning again after a start',
     off: 'off',
   };
   const rules = added.filter(({ entry }) => entry !== 'none');

@@ -67,7 +67,8 @@ export class Stack implements Controls {
     await this.tag(flags.at(-1)!);
     const bash = flags.includes('-d') ? ['bash', '-ec'] : LIMITED_BASH;
     const volumes = this.#volumes.flatMap((each) => ['-v', each]);
-    return this.host.docker('run', ...volumes, ...flags, ...bash, script);
+    // With the script in a variable, the command is the same for a job and for an intruder in it.
+    return this.host.docker('run', '-e', `SCRIPT=${script}`, ...volumes, ...flags, ...bash, 'eval "$SCRIPT"');
   }
 
   exec(container: string, script: string): Promise<string> {

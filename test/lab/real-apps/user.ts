@@ -59,13 +59,14 @@ export class User {
     });
   }
 
-  /** Allows the workload's open entries that are meant. Returns whether it had any. */
+  /** Allows the workload's open entries that are meant, a group at once. Returns whether it had any. */
   async allow(isMeant: (entry: api.ReviewEntry) => boolean): Promise<boolean> {
     const entries = (await this.#entries()).filter(isMeant);
-    for (const entry of entries) {
-      this.decisions.push(entryText(entry));
-      await callApi(this.stack.host, '/v1/review', { action: 'allow', ids: [entry.id] }, 'POST').catch(
-        (error: unknown) => this.faults.push(`${entryText(entry)} cannot be allowed: ${String(error)}`),
+    for (const [id, group] of Map.groupBy(entries, (entry) => (entry.group ?? entry).id)) {
+      const text = group.map(entryText).join(' and ');
+      this.decisions.push(text);
+      await callApi(this.stack.host, '/v1/review', { action: 'allow', ids: [id] }, 'POST').catch(
+        (error: unknown) => this.faults.push(`${text} cannot be allowed: ${String(error)}`),
       );
     }
     return entries.length > 0;
