@@ -43,7 +43,7 @@ import { Protector } from './protector.ts';
 import { withOneForScanners } from './review/decisions.ts';
 import { EntryFile } from './review/entry-file.ts';
 import { withOwnNames } from './review/own-names.ts';
-import { StoppedNeighbours } from './review/stopped-neighbours.ts';
+import { StrayFlows } from './review/stray-flows.ts';
 
 const ENTRY_FILE = 'review.json';
 const DAY_SECONDS = 86_400;
@@ -84,8 +84,8 @@ export const protectSubsystem = defineSubsystem({
   ],
   open: ({ config, extensions, datapath, policyLabels, ps, ...inputs }) => {
     const nameSources = { ...inputs, datapath };
-    const neighbours = new StoppedNeighbours(datapath.endpoints);
-    datapath.onActivated.add(async () => neighbours.update());
+    const strays = new StrayFlows(datapath);
+    datapath.onActivated.add(async () => strays.update());
     const protector = new Protector({
       policy: inputs.policy,
       nodeName: config.nodeName,
@@ -94,7 +94,7 @@ export const protectSubsystem = defineSubsystem({
       context: datapath.enforcement.context,
       rulesOf: (labels) => policyLabels.rulesOf(labels),
       members: () => listMembers(datapath, inputs.endpoints),
-      isOfStoppedNeighbour: (flow) => neighbours.has(flow),
+      isStray: (flow) => strays.has(flow),
       isOfContainer: (address) => datapath.endpoints.hasAddress(address),
       withOwnNames: (flow) => withOwnNames(nameSources, flow),
       blockListOf: (name) => inputs.blockedNames.listOf(name),
@@ -123,7 +123,7 @@ export const protectSubsystem = defineSubsystem({
     };
     return {
       protector,
-      serve: () => neighbours.update(),
+      serve: () => strays.update(),
       routes: protectRoutes(protector, inputs.audited),
       status,
     };

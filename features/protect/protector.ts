@@ -70,9 +70,7 @@ const NOTHING_SEEN: Seen = {
 };
 
 export interface ProtectorSources
-  extends
-    ViewSources,
-    Pick<EntrySources, 'members' | 'withOwnNames' | 'isOfContainer' | 'isOfStoppedNeighbour'> {
+  extends ViewSources, Pick<EntrySources, 'members' | 'withOwnNames' | 'isOfContainer' | 'isStray'> {
   policy: PolicyRepository;
   nodeName: string;
   questions: HostQuestions;
@@ -105,7 +103,7 @@ export class Protector {
       members: () => sources.members(),
       withOwnNames: (flow) => sources.withOwnNames(flow),
       isOfContainer: (address) => sources.isOfContainer(address),
-      isOfStoppedNeighbour: (flow) => sources.isOfStoppedNeighbour(flow),
+      isStray: (flow) => sources.isStray(flow),
       keepMs: sources.historySeconds * 1000,
     });
     this.withdrawal = new Withdrawal({

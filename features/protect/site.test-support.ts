@@ -58,7 +58,7 @@ export class Site {
     this.protector = new Protector({
       policy: this.policy,
       nodeName: 'first',
-      isOfStoppedNeighbour: ({ destination }) => destination.ip === '172.18.0.9',
+      isStray: ({ destination }) => destination.ip === '172.18.0.9',
       isOfContainer: (address) => address.startsWith('10.210.'),
       questions: {
         get others() {

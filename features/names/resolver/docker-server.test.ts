@@ -10,6 +10,7 @@ import { ALLOWED, describeResponse, HOST, queryFor, responsesUntilEnd } from '..
 import { withLength } from '../proxy/stream.ts';
 import { DockerServer } from './docker-server.ts';
 import type { Served } from './protocol.ts';
+import { LONG_MS } from './questions.ts';
 import type { ServerParts } from './server-parts.ts';
 import { ResolverState } from './state.ts';
 
@@ -21,11 +22,16 @@ const SERVED: Served = {
 
 /** Serves a container on loopback. `ways` lists from where it would send queries to its server, which gets none. */
 async function serve(context: TestContext, change: Partial<Served> = {}) {
+  const patiences: number[] = [];
   const [ways, reported]: [string[], string[]] = [[], []];
   const idle = Object.assign(new EventEmitter(), { close() {}, connect() {}, send() {} });
   const parts = sketchOf<ServerParts>({
     maps: { unanswered: { entries: () => [].values() } },
-    clients: { forwarded: () => ALLOWED, prepareForwarded: () => undefined },
+    clients: {
+      forwarded: () => ALLOWED,
+      prepareForwarded: () => undefined,
+      refresh: (_, ms) => void patiences.push(ms),
+    },
     blocked: { refuse: () => undefined },
     namesOf: () => (name) => (name === '\x03web\x04test' ? ['10.0.0.9'] : undefined),
     report: (response) => void reported.push(describeResponse(response)),
@@ -60,6 +66,7 @@ async function serve(context: TestContext, change: Partial<Served> = {}) {
     stream,
     port: udp.port,
     ways,
+    patiences,
     reported,
     listener: listen.mock.calls[0]!.this as Server,
   };
@@ -105,4 +112,11 @@ test('closing the server closes both of its sockets', async (context) => {
   const close = context.mock.method(DatagramSocket.prototype, 'close');
   server.close();
   assert.deepEqual([listener.listening, close.mock.callCount()], [false, 1]);
+});
+
+test('a name without a dot waits long for the agent while the siblings of a container are unknown', async (context) => {
+  const { datagrams, port, patiences } = await serve(context);
+  datagrams.send(queryFor('git'), port, HOST);
+  await until('the agent is asked', () => patiences.length > 0);
+  assert.deepEqual(patiences, [LONG_MS]);
 });

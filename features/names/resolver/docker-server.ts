@@ -17,7 +17,7 @@ import { ContainerDns, type ContainerDnsOptions } from '../proxy/container.ts';
 import { endsBetween, orIgnore } from '../proxy/name-rules.ts';
 import { isSearch } from '../proxy/query.ts';
 import type { Served } from './protocol.ts';
-import { BRIEF_MS } from './questions.ts';
+import { BRIEF_MS, LONG_MS } from './questions.ts';
 import { RemoteNames } from './remote-names.ts';
 import { DNS_PORT, type ServerParts } from './server-parts.ts';
 
@@ -112,7 +112,12 @@ export class DockerServer {
         const remote = hasReplicas ? this.#remote.prepare(address, name, isLikely) : undefined;
         if (remote !== undefined || !this.#mayBeNew(name, protocol)) return remote;
         const { clients } = this.#parts;
-        return clients.prepareForwarded(address, servers[0]!, protocol) ?? clients.refresh(address, BRIEF_MS);
+        // The agent sends the siblings of a starting container last.
+        const hasSiblings = (state.get('siblings', address)?.networks.length ?? 0) > 0;
+        return (
+          clients.prepareForwarded(address, servers[0]!, protocol) ??
+          clients.refresh(address, hasSiblings || name.includes('.') ? BRIEF_MS : LONG_MS)
+        );
       },
     };
   }

@@ -159,7 +159,7 @@ test('a new connection needs a lookup of its names only while something learns, 
       members: () => [],
       withOwnNames,
       isOfContainer: () => false,
-      isOfStoppedNeighbour: () => false,
+      isStray: () => false,
       keepMs: 1_000,
     },
   });

@@ -43,8 +43,8 @@ export interface EntrySources {
   /** Returns a flow with only those DNS names for which a rule would help its client. */
   withOwnNames(flow: api.Flow): api.Flow;
   isOfContainer(address: string): boolean;
-  /** Whether a flow goes to the address of a container on a bridge while that is stopped. No rule would help its client. */
-  isOfStoppedNeighbour(flow: api.Flow): boolean;
+  /** Whether a flow is left over from a restart, and needs no decision. */
+  isStray(flow: api.Flow): boolean;
   /** For how long an entry stays without a further flow. */
   keepMs: number;
 }
@@ -131,7 +131,7 @@ export class OpenEntries {
   }
 
   #entryFor(view: PolicyView, kind: FlowKind, flow: api.Flow, time: number): OpenEntry | undefined {
-    if (this.#sources.isOfStoppedNeighbour(flow)) return undefined;
+    if (this.#sources.isStray(flow)) return undefined;
     const ends = [flow.source, flow.destination];
     for (const end of ends)
       if (this.#stateOf(view, end) === 'learning') this.#noteNewcomer(view, memberAt(end), time);
