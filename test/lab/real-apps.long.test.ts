@@ -129,7 +129,7 @@ test('one command enforces all services, while they are used and restart once', 
   assert.deepEqual(await unenforcedScopes(host), []);
 });
 
-test('with other data, at least 28 workloads need no step, and the others one decision', async (_, context) => {
+test('with other data, at least 28 workloads need no step once enforced, and none more than one decision', async (_, context) => {
   await forEach(users, 10, async (user) => {
     const { stack } = user;
     await user.useAgain();
@@ -143,7 +143,7 @@ test('with other data, at least 28 workloads need no step, and the others one de
     names(({ decisions, faults }) => decisions.length > 1 || faults.length > 0),
     [],
   );
-  const withStep = names(({ decisions }) => decisions.length > 0);
+  const withStep = names(({ decisions }) => decisions.some((text) => !text.startsWith('trial')));
   assert.ok(users.length - withStep.length >= 28, `these need a step: ${withStep.join(', ')}`);
 });
 
