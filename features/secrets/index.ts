@@ -22,4 +22,3 @@ export { checkSecretsLabel, usableSecrets } from './label.ts';
 export { headerValue, secretTexts, type Secret, type SecretName, type StoredSecret } from './secret.ts';
 export { Secrets } from './secrets.ts';
 export { secretRoutes } from './routes.ts';
-export { matchesOtherOwners } from './binding.ts';

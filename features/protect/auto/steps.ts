@@ -13,6 +13,7 @@ import {
   projectSelector,
   type Protection,
   type Scope,
+  serviceKey,
   servicesIn,
   timeText,
 } from '../protection.ts';
@@ -60,44 +61,35 @@ export function* planSteps(
   return { ...plan, protection: withWholeProjects(plan.protection, known, facts.now) };
 }
 
-/** Gives a project whose services are all enforced one scope, in place of theirs. */
+/** Gives each project whose services are all enforced one scope, in place of theirs. */
 function withWholeProjects({ scopes, lines }: Protection, known: readonly Known[], now: number): Protection {
   let result = scopes;
   for (const { selector: project } of distinct(
     scopes.map(({ selector }) => ({ selector: projectSelector(selector) })),
   )) {
-    const {
-      autoSeconds,
-      until,
-      services = [],
-      since,
-      learnedSince = since,
-    } = findScope(scopes, project) ?? {};
-    if (!isProject(project) || autoSeconds === undefined || until !== undefined) continue;
+    const former = findScope(scopes, project);
+    if (!isProject(project) || former?.autoSeconds === undefined || former.until !== undefined) continue;
     const inner = scopes.filter(
       ({ selector, state }) => includes(project, selector) && !isProject(selector) && state !== 'off',
     );
-    const all = [...inner, ...known.filter(({ selector }) => includes(project, selector))];
+    const { autoSeconds, services = [], learnedSince = former.since } = former;
+    // A service of a project in trial keeps its trial, also if it does not run.
+    const listed = services.map((name) => ({ selector: { ...project, [serviceKey(project)]: name } }));
+    const all = [...inner, ...listed, ...known.filter(({ selector }) => includes(project, selector))];
     if (
       inner.length === 0 ||
       all.some(({ selector }) => ['learning', 'trial'].includes(findScope(scopes, selector)!.state))
     )
       continue;
-    // A service of a project in trial that does not run keeps its trial.
-    if (
-      services.some((name) => !servicesIn(project, inner).includes(name)) &&
-      findScope(scopes, project)?.state !== 'enforced'
-    )
-      continue;
-    const names = [...new Set([...services, ...servicesIn(project, inner)])].toSorted();
+    const names = servicesIn(project, [...listed, ...inner]).toSorted();
+    // A job that does not run now still learns, and keeps what it has done.
     const whole: Scope = {
       selector: project,
       state: 'enforced',
       since: timeText(now),
       autoSeconds,
+      learnedSince,
       services: names,
-      // A job that does not run now still learns.
-      ...(learnedSince && { learnedSince }),
     };
     result = distinct([...result.filter((scope) => !inner.includes(scope)), whole]);
   }
