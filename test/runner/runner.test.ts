@@ -220,3 +220,11 @@ test('a title selects single tests, and such a run records no pass', async (cont
   assert.deepEqual([summary.outcomes[0]!.passed, summary.failures], [['wanted'], 0]);
   assert.equal(existsSync(join(root, '.passes')), false);
 });
+
+test('a file that needs all cores runs beside no other', async (context) => {
+  const slow =
+    "test('t', async () => { await new Promise((end) => setTimeout(end, 200)); fs.appendFileSync('.starts', 'end '); });";
+  const root = example(context, { a: slow, 'real-apps': slow, z: slow });
+  await runAll(root, { lanes: 3 });
+  assert.match(startsIn(root), /^(\S+ end ?){3}$/);
+});

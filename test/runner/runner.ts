@@ -50,7 +50,19 @@ const OVERRIDES = /^(KUBE_BIN|WEIR_TEST_(DOCKERD|ENVOY|HAPROXIES|NFTABLES|PLUGIN
 /** The peers in whose place a variable can name other programs. */
 const REPLACED_BY: Record<string, string> = { envoy: 'WEIR_TEST_ENVOY', kubernetes: 'KUBE_BIN' };
 
+/** Thirty applications keep two cores busy. */
+const NEEDS_ALL_CORES = /\breal-apps\./;
+
 const hasFailed = ({ failed }: FileResult): boolean => failed.length > 0;
+
+/** Splits the jobs, in their order, so that a file which needs all cores runs beside no other. */
+function inTurns(jobs: readonly TestFile[][]): TestFile[][][] {
+  const turns: TestFile[][][] = [[]];
+  for (const job of jobs)
+    if (job.some(({ path }) => NEEDS_ALL_CORES.test(path))) turns.push([job], []);
+    else turns.at(-1)!.push(job);
+  return turns;
+}
 
 async function inLanes<T>(
   items: readonly T[],
@@ -120,14 +132,16 @@ export class Runner {
       );
       for (const [at, file] of job.entries()) outcomes.set(file, results[at]!);
     };
-    await inLanes(this.#jobsOf(open, run), run.lanes, async (job) => {
-      if (Date.now() < (run.deadline ?? Infinity)) await execute(job);
-    });
+    for (const jobs of inTurns(this.#jobsOf(open, run)))
+      await inLanes(jobs, run.lanes, async (job) => {
+        if (Date.now() < (run.deadline ?? Infinity)) await execute(job);
+      });
     // The default run has to pass at once. A long file gets a second chance, when the machine is less busy.
     const failed = [...outcomes].filter(([, outcome]) => hasFailed(outcome)).map(([file]) => file);
     if (run.extent !== 'default' && failed.length > 0) {
       print(`\x1b[1m==> ${run.name}: once more, the ${failed.length} files that have failed\x1b[0m`);
-      await inLanes(this.#jobsOf(failed, run), Math.min(run.lanes, 2), execute);
+      for (const jobs of inTurns(this.#jobsOf(failed, run)))
+        await inLanes(jobs, Math.min(run.lanes, 2), execute);
     }
     this.summary.addRun(run.name, [...outcomes.values()]);
     const left = run.files.length - outcomes.size;
