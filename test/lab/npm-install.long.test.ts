@@ -24,7 +24,7 @@ async function assertServes(name: string, source: string): Promise<void> {
   const project = join(folder, name);
   mkdirSync(project);
   await npm(project, 'init', '--yes');
-  await npm(project, 'install', source);
+  await npm(project, 'install', '--allow-git=root', source);
   const weir = join(project, 'node_modules/.bin/weir');
   await using host = await LabHost.start({ name: `npm-${name}` });
   await host.spawnAgent([], weir).ready();
