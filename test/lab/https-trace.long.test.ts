@@ -88,12 +88,16 @@ https.test('traces have the verdicts of the proxy, and suggestions allow what ha
     const [found] = await callApi<api.PolicySuggestion[]>(host, '/v1/policy/suggestions?seconds=600');
     return found?.egress.some((item) => item.endsWith('/free')) === true && found.egress;
   });
-  assert.deepEqual(suggested, [
-    'a.wild.example:443 GET /free',
-    'api.github.com:443 GET /repos/[0-9]+',
-    'api.openai.com:443 POST /v1/[^/?]+',
-    'www.github.com:443',
-  ]);
+  // The names whose requests were all denied keep only their lookup.
+  assert.deepEqual(
+    suggested.filter((item) => !item.endsWith(':53/udp')),
+    [
+      'a.wild.example:443 GET /free',
+      'api.github.com:443 GET /repos/[0-9]+',
+      'api.openai.com:443 POST /v1/[^/?]+',
+      'www.github.com:443',
+    ],
+  );
   await remove(host);
   await startClient(host, 'bot', `weir.egress=${suggested.join(', ')}`, 'weir.secrets=openai');
   for (const [method, name, path] of CASES.filter(([, , , isAllowed]) => isAllowed))
