@@ -41,7 +41,7 @@ async function startBird(machine: LabNamespace, config: string): Promise<void> {
   const root = peer('bird2');
   const file = join(machine.folder, 'bird.conf');
   writeFileSync(file, config);
-  const libraries = `LD_LIBRARY_PATH=${root}/usr/lib/${await run(['gcc', '-dumpmachine'])}`;
+  const libraries = `LD_LIBRARY_PATH=${root}/usr/lib/${await run(['gcc', '-print-multiarch'])}`;
   const bird = ['env', libraries, `${root}/usr/sbin/bird`, '-c', file];
   await machine.run([...bird, '-p']);
   machine.background([...bird, '-f', '-s', '/run/bird.ctl']);

@@ -16,7 +16,7 @@ const java = realpathSync(await run(['which', 'java']));
 const JAVA = `${java} -Xmx512m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp '/jars/*'`;
 /** There is no registry, so containers get this machine's Java. */
 const VOLUMES = [
-  ...[dirname(dirname(java)), `/usr/lib/${await run(['gcc', '-dumpmachine'])}`].map(
+  ...[dirname(dirname(java)), `/usr/lib/${await run(['gcc', '-print-multiarch'])}`].map(
     (path) => `${path}:${path}:ro`,
   ),
   ...readdirSync('/etc').flatMap((name) => (name.startsWith('java') ? `/etc/${name}:/etc/${name}:ro` : [])),
