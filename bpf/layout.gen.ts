@@ -525,11 +525,12 @@ export interface CtEntry {
   way: number;
   attempt: number;
   bypass: number;
+  setPeer: number;
   clientPort: number;
   natDevice: number;
 }
 export const ctEntrySize = 160;
-export const ctEntryOffset = { expires: 0, generation: 4, sourceIdentity: 8, destinationIdentity: 12, sourceEndpoint: 16, destinationEndpoint: 18, natPort: 20, frontendPort: 22, stamp: 24, epoch: 28, low: 32, high: 48, frontend: 64, natAddress: 80, node: 96, expected: 112, handshake: 116, repliedAt: 120, serial: 124, link: 128, backend: 132, egressSet: 134, ingressSet: 136, flags: 138, path: 139, answered: 140, initiatorClosed: 141, responderClosed: 142, isVirtual: 143, isRelayed: 144, way: 145, attempt: 146, bypass: 147, clientPort: 154, natDevice: 156 } as const;
+export const ctEntryOffset = { expires: 0, generation: 4, sourceIdentity: 8, destinationIdentity: 12, sourceEndpoint: 16, destinationEndpoint: 18, natPort: 20, frontendPort: 22, stamp: 24, epoch: 28, low: 32, high: 48, frontend: 64, natAddress: 80, node: 96, expected: 112, handshake: 116, repliedAt: 120, serial: 124, link: 128, backend: 132, egressSet: 134, ingressSet: 136, flags: 138, path: 139, answered: 140, initiatorClosed: 141, responderClosed: 142, isVirtual: 143, isRelayed: 144, way: 145, attempt: 146, bypass: 147, setPeer: 148, clientPort: 154, natDevice: 156 } as const;
 export function decodeCtEntry(bytes: Buffer, at = 0): CtEntry {
   return {
     expires: bytes.readUInt32LE(at),
@@ -565,6 +566,7 @@ export function decodeCtEntry(bytes: Buffer, at = 0): CtEntry {
     way: bytes.readUInt8(at + 145),
     attempt: bytes.readUInt8(at + 146),
     bypass: bytes.readUInt8(at + 147),
+    setPeer: bytes.readUInt32LE(at + 148),
     clientPort: bytes.readUInt16BE(at + 154),
     natDevice: bytes.readUInt32LE(at + 156),
   };
@@ -603,6 +605,7 @@ export function encodeCtEntry(value: CtEntry, bytes: Buffer = Buffer.alloc(160),
   bytes.writeUInt8(value.way, at + 145);
   bytes.writeUInt8(value.attempt, at + 146);
   bytes.writeUInt8(value.bypass, at + 147);
+  bytes.writeUInt32LE(value.setPeer, at + 148);
   bytes.writeUInt16BE(value.clientPort, at + 154);
   bytes.writeUInt32LE(value.natDevice, at + 156);
   return bytes;

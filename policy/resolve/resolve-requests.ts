@@ -376,9 +376,8 @@ export interface SharedLayer {
  * Returns the grants of one layer such that all addresses of a subject's DNS names get the same filter, if possible.
  * `own` are the layer's grants for one address, and `all` are all its grants for DNS names on these ports, in order.
  *
- * The datapath resets a connection when its filter changes, and several names often share an address. With a filter for
- * each address, a DNS answer for `b.io` could change the filter of an address of `a.io`, and so reset the connections to
- * `a.io`.
+ * Several names often share an address. With a filter for each address, a DNS answer for `b.io` could give an address of
+ * `a.io` a new filter. That takes one of the proxy's slots, and new connections to `a.io` wait until it is loaded.
  *
  * The shared filter allows no more than separate ones. The proxy intercepts a name only at that name's own addresses.
  * And `passthroughTo` keeps the names that are not intercepted away from the addresses of intercepted ones, whose servers

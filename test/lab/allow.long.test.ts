@@ -10,6 +10,7 @@ import { IMAGE, remove } from './containers.ts';
 import { DRIVERS } from './driver.ts';
 import { type LabHost, WEIR } from './host.ts';
 import { BUNDLE, curl, HttpsClient, httpsLab, NETWORK, OTHER, startClient } from './https-lab.ts';
+import { placeOf } from './sockets.ts';
 // past the index: cli/ has no index
 
 const https = httpsLab('allow');
@@ -188,6 +189,9 @@ https.test(
       '1d',
     );
     await host.weir('allow', 'box', 'a.wild.example:443', '@github');
+    assert.equal(await curl(host, 'box', BASE), '200 real');
+    using open = new HttpsClient(await placeOf(host, 'box'), 'api.example');
+    assert.equal(await open.get('/'), 200);
     const results = async (name: string): Promise<string[]> =>
       Promise.all(
         [BASE, ADDED, 'https://api.github.com/', 'https://other.example/'].map((url) =>
@@ -195,6 +199,7 @@ https.test(
         ),
       );
     assert.deepEqual(await results('box'), ['200 real', '200 real', '200 weir', NO_NAME]);
+    assert.equal(await open.get('/'), 200, 'the other names have resolved to its address');
     await https.restart('--policy-labels', 'narrow');
     await startClient(host, 'job', 'app=job', 'weir.egress=api.example:443');
     await host.weir('allow', 'job', 'a.wild.example:443', '@github');

@@ -57,7 +57,7 @@ for (const cast of CASTS) {
             ...{ initiatorClosed: 0, responderClosed: 0 },
             path: 0,
             answered: 0,
-            ...{ attempt: 1, bypass: 0 },
+            ...{ attempt: 1, bypass: 0, setPeer: 0 },
             ...{ natAddress: '::', node: '::', expected: 0, handshake: 0, repliedAt: 0 },
             ...{
               isVirtual: 0,

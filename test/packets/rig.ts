@@ -87,7 +87,17 @@ const SMALL = [
 ];
 const SMALL_MAPS = Object.fromEntries(SMALL.map((name) => [`weir_${name}`, 128]));
 /** The maps that `reset` restores, apart from those of `forgetFlows`. */
-const RESTORED = [...SMALL, 'config', 'proxy', 'health', 'ipcache', 'policy', 'host_tunnel', 'bridges'];
+const RESTORED = [
+  ...SMALL,
+  'config',
+  'proxy',
+  'health',
+  'ipcache',
+  'policy',
+  'named',
+  'host_tunnel',
+  'bridges',
+];
 /** Many files do not run these programs. */
 const DEFERRED = ['from_uplink', 'from_loopback', 'to_container'] as const;
 

@@ -258,7 +258,12 @@ struct ct_entry {
 	__u8 attempt;
 	/* A value of enum ct_bypass. */
 	__u8 bypass;
-	__u8 unused[6];
+	/*
+	 * With `egress_set`: the server's identity for which policy has given that set. A DNS answer may have replaced it in
+	 * `destination_identity` since (`set_peer_find` in l7/legs.h).
+	 */
+	__u32 set_peer;
+	__u8 unused[2];
 	/*
 	 * If the initiator's source port was replaced, because another connection had the same key (remap.h): its
 	 * original port. The key then has the replacement. Else 0.

@@ -104,31 +104,70 @@ __noinline int set_keep(__u32 before, __u32 now)
 	return check == PASSTHROUGH_DENIALS && released && *released ? before : now;
 }
 
-/*
- * Whether `weir allow` has given the client a new identity since the connection was opened, and the connection has the
- * egress set of the former identity. It then keeps that set, which allows no more than the new one (weir_former in
- * sets.h).
- */
-static __always_inline bool set_is_former(const struct context *context, const struct side *initiator,
-					  const struct side *responder)
+/* Whether the rules in force give the connection's egress set to a client and a server with these identities. */
+static __always_inline bool set_is_for(struct context *context, __u32 subject, __u32 peer)
 {
-	const __u32 *former = bpf_map_lookup_elem(&weir_former, &initiator->identity);
+	const struct side *initiator = initiator_of(context), *responder = responder_of(context);
 
-	return former && context->l7.sets.egress == side_set(DIRECTION_EGRESS, *former,
-							     named_identity(*former, responder->identity),
-							     peer_class(initiator, responder, responder));
+	return context->l7.sets.egress ==
+	       side_set(DIRECTION_EGRESS, subject, peer, peer_class(initiator, responder, responder));
+}
+
+/*
+ * Whether the server's address has DNS names, and still all the grants of `set_peer` (policy/resolve/name-grants.ts).
+ * Under the same rules, an address with a connection loses no name. Under new rules, it has the same grants if it has the
+ * same identity.
+ */
+static __always_inline bool has_only_gained_names(const struct ct_entry *entry, struct context *context)
+{
+	const __u32 identity = responder_of(context)->identity;
+
+	return identity_is_named(identity) && identity_is_world(entry->set_peer) &&
+	       (entry->generation == context->config.generation || entry->destination_identity == identity);
+}
+
+/*
+ * Lets an open connection keep its egress set while one of its ends has only gained rights: the client by `weir allow`
+ * (weir_former in sets.h), or the server's address by a further DNS name. The rules in force must still give that set to
+ * the earlier identities. Returns the server's earlier identity, or 0 if the connection cannot keep its set.
+ *
+ * For example, a client is connected to a.example under set 3. It resolves b.example to the same address, for which new
+ * connections now get set 4 with the rules of both names. The open one stays with set 3.
+ */
+__noinline int set_peer_find(void)
+{
+	struct context *context = context_get();
+	const struct ct_entry *entry;
+	const __u32 *found;
+	__u32 subject, former, peer;
+
+	if (!context)
+		return 0;
+	entry = &context->scratch.entry;
+	subject = initiator_of(context)->identity;
+	found = bpf_map_lookup_elem(&weir_former, &subject);
+	former = found ? *found : subject;
+	if ((entry->source_identity == subject || entry->source_identity == former) &&
+	    has_only_gained_names(entry, context) &&
+	    (set_is_for(context, subject, entry->set_peer) || set_is_for(context, former, entry->set_peer)))
+		return entry->set_peer;
+	if (!found)
+		return 0;
+	peer = named_identity(former, responder_of(context)->identity);
+	return set_is_for(context, former, peer) ? peer : 0;
 }
 
 /*
  * Replaces the sets in the context, which are those of the open connection, by those of the policy in force. A set
  * whose rules were removed (weir_released) stays while the proxy has a slot for it, so that the connection does not
- * break. Returns whether the connection needs the proxy.
+ * break. Returns whether the connection needs the proxy. It updates `set_peer` in `scratch.entry`.
  */
 __noinline int sets_find(void)
 {
 	struct context *context = context_get();
 	const struct side *initiator, *responder;
 	__u16 egress = 0, ingress = 0;
+	__u32 earlier = 0;
 
 	if (!context || context->packet.tuple.protocol != IPPROTO_TCP)
 		return false;
@@ -141,12 +180,17 @@ __noinline int sets_find(void)
 		ingress = side_set(DIRECTION_INGRESS, responder->identity, initiator->identity,
 				   peer_class(initiator, responder, initiator));
 	if (has_sets(&context->l7.sets)) {
-		if (!context->l7.sets.egress || !initiator->endpoint || !set_is_former(context, initiator, responder))
+		if (context->l7.sets.egress && context->l7.sets.egress != egress && initiator->endpoint)
+			earlier = set_peer_find();
+		if (!earlier)
 			context->l7.sets.egress = set_keep(context->l7.sets.egress, egress);
 		context->l7.sets.ingress = set_keep(context->l7.sets.ingress, ingress);
-		if (slot_find())
+		if (slot_find()) {
+			context->scratch.entry.set_peer = earlier ?: responder->identity;
 			return true;
+		}
 	}
+	context->scratch.entry.set_peer = egress ? responder->identity : 0;
 	context->l7.sets.egress = egress;
 	context->l7.sets.ingress = ingress;
 	return egress || ingress;

@@ -20,6 +20,7 @@ enum identity {
 	IDENTITY_REMOTE_NODE = 6, /* another host of the cluster */
 };
 #define IDENTITY_LOCAL_SCOPE 0x1000000 /* identities of CIDRs start here */
+#define IDENTITY_NAMED 0x1800000       /* those of addresses in DNS answers start here (named.h) */
 #define IDENTITY_MESH 0x2000000	       /* those of containers in other clusters start here */
 
 enum ipcache_flag {
@@ -121,4 +122,9 @@ static __always_inline bool is_other_host(const struct addr *address)
 static __always_inline bool identity_is_world(__u32 identity)
 {
 	return identity == IDENTITY_WORLD || (identity & IDENTITY_LOCAL_SCOPE);
+}
+
+static __always_inline bool identity_is_named(__u32 identity)
+{
+	return identity >= IDENTITY_NAMED && identity < IDENTITY_MESH;
 }
