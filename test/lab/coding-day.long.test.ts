@@ -11,6 +11,7 @@ import { githubApi, Repository } from './forge.ts';
 import type { LabHost } from './host.ts';
 import { httpsLab, setSecret } from './https-lab.ts';
 import { type Pages, type Reply, StandIns } from './preset-lab.ts';
+import { until } from './run.ts';
 import { MACHINE_PROGRAMS, UNTIL_SCREEN } from './sandbox-lab.ts';
 
 const lab = httpsLab('coding-day');
@@ -193,6 +194,12 @@ for (const [agent, prompt, model, ready] of WORKERS)
         await host.run(['python3', '-c', UNTIL_SCREEN, ready, '/usr/bin/env', ...again]),
         new RegExp(ready),
       );
+      // The command was killed, and its container still writes to the home folder, which the next test deletes.
+      await until('the sandbox has ended', async () => {
+        const running = await host.docker('ps', '-q');
+        if (running !== '') await host.attemptDocker('kill', ...running.split('\n'));
+        return running === '';
+      });
     },
   );
 
