@@ -55,6 +55,34 @@ traces.test('a container of another host has its default host name, but gets no 
   assert.match((await trace(host, 'tool', '239.1.1.1')).reason, /multicast end at the sender's host/);
 });
 
+traces.test(
+  'a name has no former address of its containers, also while the agent is frozen',
+  async (host) => {
+    const pool = { network: 'shop', flags: ['--network-alias', 'pool'] };
+    const resolved = async (): Promise<string[]> => {
+      const { stdout } = await host.attemptIn('tool', 'nslookup', '-type=a', 'pool.');
+      return Array.from(stdout.matchAll(/^Address: ([\d.]+)$/gm), ([, address]) => address!).toSorted();
+    };
+    const kept = await start(other, 'kept', pool);
+    for (const each of [other, host]) {
+      const gone = await start(each, 'gone', pool);
+      await eventually(async () => assert.deepEqual(await resolved(), [kept, gone].toSorted()));
+      await remove(each, 'gone');
+      await until('the host has noticed it', async () => !(await host.weir('ip', 'list')).includes('gone'));
+      // A container starts only when the agent has sent its earlier changes.
+      await start(host, 'later', { network: 'shop' });
+      process.kill(host.agentPid, 'SIGSTOP');
+      try {
+        assert.deepEqual(await resolved(), [kept]);
+      } finally {
+        process.kill(host.agentPid, 'SIGCONT');
+      }
+      await remove(host, 'later');
+    }
+    await remove(other, 'kept');
+  },
+);
+
 traces.test('weir allow warns of a server on another host that still denies the connection', async (host) => {
   await start(host, 'closed', { network: 'shop', labels: ['weir.egress=none'] });
   const { stderr } = await host.attemptWeir('allow', 'closed', 'role=db:80');

@@ -188,6 +188,7 @@ names.test(
         60_000,
       );
     await untilApiIs(host, ALL);
+    await untilServedBy(ALL); // A replica has restarted since nginx has last resolved the name.
     await host.killAgent();
     assert.deepEqual(await dig(host, 'client', 'api'), addresses(ALL));
     for (const name of ['api-2', 'api-2.shop'])
@@ -195,6 +196,22 @@ names.test(
     await untilServedBy(ALL);
     await cluster.startAgent(0);
     await untilServedBy(ALL);
+  },
+);
+
+names.test(
+  'a replica that has ended while the agent was stopped does not return at its next stop',
+  async (host) => {
+    const extra = await start(cluster.hosts[1]!, 'extra', API);
+    await until('api has a further replica', async () => (await dig(host, 'client', 'api')).includes(extra));
+    await host.killAgent();
+    await cluster.hosts[1]!.docker('rm', '-f', 'extra');
+    await cluster.startAgent(0);
+    await until('the agent knows it', async () => !(await dig(host, 'free', 'api')).includes(extra));
+    await start(host, 'later', { network: 'shop' });
+    await host.killAgent();
+    assert.deepEqual(await dig(host, 'client', 'api'), addresses(['api-1']));
+    await cluster.startAgent(0);
   },
 );
 

@@ -50,6 +50,8 @@ export class ResolverLink {
   #isWanted = false;
   #isStarted = false;
   #lastPing = 0;
+  /** What `outdate` has not sent yet. */
+  readonly #outdated = new Set<string>();
   /** The functions that end the calls of `settled`, with the ping that each waits for. */
   readonly #waiting = new Map<() => void, number>();
 
@@ -79,6 +81,21 @@ export class ResolverLink {
       maxRetryMs: 5000,
       isVital: true,
     });
+  }
+
+  /**
+   * Makes the resolver forget the replies that have a name or an address. The message is delayed, so that it follows a reply
+   * that is on its way, and thousands of changes need only one. A new connection makes the resolver forget all replies.
+   */
+  outdate(key: string): void {
+    if (this.#connection?.sentAt === undefined) return;
+    if (this.#outdated.size === 0)
+      setImmediate(() => {
+        if (this.#connection?.sentAt !== undefined)
+          send(this.#connection, { type: 'outdated', keys: this.#outdated });
+        this.#outdated.clear();
+      });
+    this.#outdated.add(key);
   }
 
   /** Resolves when the resolver has all items so far. Never rejects. */

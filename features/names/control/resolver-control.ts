@@ -130,6 +130,11 @@ export class ResolverControl {
       event.add(() => (this.publisher.noteChange(), this.#wake()));
     blockedNames.onChange.add(() => (this.publisher.noteChange(), this.settled()));
     endpoints.onChange.add((endpoint) => (this.publisher.noteEndpoint(endpoint), this.#wake()));
+    nameMap.onRemoteName.add((name) => this.link.outdate(name));
+    // A replica on this host may have ended, or have another name.
+    endpoints.onChange.add(({ addresses }) => {
+      for (const address of addresses) this.link.outdate(address);
+    });
     enforcement.onNamedPeer.add((subject) => {
       for (const endpoint of endpoints.withIdentity([subject])) this.publisher.noteEndpoint(endpoint);
       this.#wake();

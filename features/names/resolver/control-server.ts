@@ -17,6 +17,8 @@ export interface Controlled {
   list(): [Kind, string][];
   set(kind: Kind, key: string, value: unknown, descriptors: number[]): void;
   delete(kind: Kind, key: string): void;
+  /** Forgets the replies with one of these names or addresses, or else all. */
+  forgetReplies(keys?: ReadonlySet<string>): void;
   /** Called when the agent has read the log. */
   noteRead(): void;
 }
@@ -43,7 +45,7 @@ export class ControlServer {
       const frames = new FrameReader();
       socket.on('error', () => {}).on('close', () => this.#drop(socket));
       socket.on('data', (bytes: Buffer) => {
-        this.#adopt(socket);
+        this.#adopt(socket, controlled);
         for (const message of frames.add(bytes)) this.#handle(message, socket, controlled);
         this.#questions.noteHeard();
       });
@@ -66,8 +68,9 @@ export class ControlServer {
     }, NOTICE_MS);
   };
 
-  #adopt(socket: Socket): void {
+  #adopt(socket: Socket, controlled: Controlled): void {
     if (this.#agent?.socket === socket) return;
+    controlled.forgetReplies(); // Names may have changed while no agent was connected.
     const former = this.#agent?.socket;
     if (former !== undefined) this.#drop(former.destroy());
     // The agent connects the socket for descriptors before its first message. Earlier connections are of ended agents.
@@ -96,6 +99,8 @@ export class ControlServer {
       controlled.set(message.kind, message.key, message.value, descriptors ?? []);
     } else if (message.type === 'delete') controlled.delete(message.kind, message.key);
     else if (message.type === 'reply') this.#questions.end(message.id, message.value);
+    // A reply in the same chunk is stored only after this call.
+    else if (message.type === 'outdated') setImmediate(() => controlled.forgetReplies(message.keys));
     else {
       controlled.noteRead();
       send(socket, { type: 'pong', id: message.id });

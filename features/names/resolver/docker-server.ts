@@ -24,11 +24,11 @@ import { DNS_PORT, type ServerParts } from './server-parts.ts';
 const DOCKER = { address: DOCKER_DNS, port: DNS_PORT };
 
 export class DockerServer {
+  readonly remote: RemoteNames;
   readonly #parts: ServerParts;
   /** The key of the container's network namespace. */
   readonly #namespace: string;
   readonly #dns: ContainerDns;
-  readonly #remote: RemoteNames;
   #served: Served;
   #listener: Server | undefined;
   #datagrams: DatagramSocket | undefined;
@@ -39,7 +39,7 @@ export class DockerServer {
     this.#parts = parts;
     this.#namespace = namespace;
     this.#served = served;
-    this.#remote = new RemoteNames(parts.ask);
+    this.remote = new RemoteNames(parts.ask);
     this.#dns = new ContainerDns({ ...this.#names(), ...this.#rules(), ...this.#sockets() });
   }
 
@@ -104,12 +104,12 @@ export class DockerServer {
       resolve,
       isOfDocker: (name) => state.isSibling(this.#served.address, name),
       hasUnknownNames: () => state.get('siblings', this.#served.address)?.isPartial ?? false,
-      replicasOf: (name) => (this.#served.hasReplicas ? this.#remote.of(name)?.replicas : undefined),
-      remoteNameAt: (name) => (this.#served.hasReplicas ? this.#remote.of(name)?.container : undefined),
+      replicasOf: (name) => (this.#served.hasReplicas ? this.remote.of(name)?.replicas : undefined),
+      remoteNameAt: (name) => (this.#served.hasReplicas ? this.remote.of(name)?.container : undefined),
       prepare: (name, protocol) => {
         const { address, hasReplicas, servers } = this.#served;
         const isLikely = hasReplicas && (/\.(arpa|weir)$/.test(name) || this.#isInMap(name, resolve));
-        const remote = hasReplicas ? this.#remote.prepare(address, name, isLikely) : undefined;
+        const remote = hasReplicas ? this.remote.prepare(address, name, isLikely) : undefined;
         if (remote !== undefined || !this.#mayBeNew(name, protocol)) return remote;
         const { clients } = this.#parts;
         // The agent sends the siblings of a starting container last.

@@ -194,6 +194,8 @@ export type Question = {
 export type ToResolver =
   | { type: 'set'; kind: Kind; key: string; value: unknown; hasDescriptors: boolean }
   | { type: 'delete'; kind: Kind; key: string }
+  /** Says that earlier replies to `remote` may be wrong, if they have one of these names or addresses. */
+  | { type: 'outdated'; keys: ReadonlySet<string> }
   /** Says that the agent has read the log. */
   | { type: 'ping'; id: number }
   | { type: 'reply'; id: number; value: unknown };

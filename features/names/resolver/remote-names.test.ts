@@ -45,3 +45,23 @@ test('the replies for the latest 1,024 names are kept', async () => {
     [false, true],
   );
 });
+
+test('a change makes it forget the replies with that name or address, and a new agent all', async () => {
+  const replies: Record<string, object> = {
+    db: { replicas: ['10.0.1.1'] },
+    web: { replicas: ['10.0.1.2', '10.0.0.2'] },
+    'api.us.weir': { replicas: null },
+    '1.1.0.10.in-addr.arpa': { container: 'Db.shop' },
+  };
+  const all = Object.keys(replies);
+  const forgottenBy = async (keys?: string[]): Promise<string[]> => {
+    const names = new RemoteNames(async (_, question) => replies[(question as { name: string }).name]);
+    for (const name of all) await names.prepare(CLIENT, name, true);
+    names.forget(keys && new Set(keys));
+    return all.filter((name) => names.of(name) === undefined);
+  };
+  assert.deepEqual(await forgottenBy(['db', 'db.shop']), ['db', '1.1.0.10.in-addr.arpa']);
+  assert.deepEqual(await forgottenBy(['10.0.0.2', 'api.us.weir']), ['web', 'api.us.weir']);
+  assert.deepEqual(await forgottenBy(['other', '10.0.0.3']), []);
+  assert.deepEqual(await forgottenBy(), all);
+});

@@ -1,7 +1,7 @@
 /**
  * Finds the addresses of containers on other hosts for one client. Only the agent knows them all (replicas.ts), and only it
- * hears of their changes. So while it is silent, its last reply is still right. Without one, the query gets the one
- * address in weir's map of names, or else the containers of this host from Docker.
+ * hears of their changes. It says which of its replies a change has outdated, so the others serve while it is silent.
+ * Without a reply, the query gets the one address in weir's map of names, or else the containers of this host from Docker.
  */
 import { monotonicClock } from '../../../base/core/index.ts';
 import { setLatest } from './aliases.ts';
@@ -24,6 +24,14 @@ export class RemoteNames {
 
   of(name: string): RemoteName | undefined {
     return this.#known.get(name);
+  }
+
+  /** Forgets the replies that are for one of these names, or contain one of these names or addresses. Default: all. */
+  forget(keys?: ReadonlySet<string>): void {
+    for (const [name, { replicas, container = '' }] of this.#known) {
+      const parts = [name, container.toLowerCase(), ...(replicas ?? [])];
+      if (keys === undefined || parts.some((part) => keys.has(part))) this.#known.delete(name);
+    }
   }
 
   /** Returns a promise if the agent should be asked about a name first. `isLikely` says that another host may have it. */

@@ -73,6 +73,10 @@ export class Servers implements Controlled {
     this.set(kind, key, undefined, []);
   }
 
+  forgetReplies(keys?: ReadonlySet<string>): void {
+    for (const { remote } of this.#docker.values()) remote.forget(keys);
+  }
+
   noteRead(): void {
     this.#writer.noteRead();
     for (const { answers } of this.#parts.clients.all()) answers.noteRead();

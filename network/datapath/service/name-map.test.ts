@@ -231,3 +231,16 @@ test('a pause ends although the names of services stay the same', () => {
   names.set([]);
   assert.deepEqual(entries(), ['3 \x03api 10.210.1.2 ::']);
 });
+
+test('announces each change of a name of other hosts or clusters, also one that writes nothing', () => {
+  const { names, writes } = setup();
+  names.set([]);
+  const api = { name: 'api', group: 3, addresses: ['10.210.1.2'] };
+  names.setContainer({ ...api, addresses: [...api.addresses, '10.210.1.3'] });
+  const [announced, before] = [[] as string[], writes.length];
+  names.onRemoteName.add((name) => void announced.push(name));
+  names.setContainer(api);
+  assert.equal(writes.length, before);
+  names.setMesh({ ...api, name: 'api.us.weir', isOfPeer: true }, false);
+  assert.deepEqual(announced, ['api', 'api.us.weir']);
+});

@@ -89,6 +89,8 @@ function byKey(entries: readonly Entry[]): Map<string, Entry> {
 export class NameMap {
   /** Called after names were added or removed. */
   readonly onChange = new Listeners();
+  /** Called when a name of other hosts or clusters is set, even if the map, which has only one of its addresses, stays. */
+  readonly onRemoteName = new Listeners<[name: string]>();
   /**
    * A listener returns all addresses of NAME.CLUSTER.weir in a network group. It returns null if the cluster exists but
    * the name does not, and undefined for all other unknown names.
@@ -171,6 +173,7 @@ export class NameMap {
 
   /** Adds, replaces or removes a name of containers in a mesh. Ignores one that is too long. Throws MapFullError. */
   setMesh(name: MeshName, exists: boolean): void {
+    this.onRemoteName.emit(name.name);
     if (!isMapName(name.name)) return;
     if (exists) this.#mesh.set(name);
     else this.#mesh.delete(name);
@@ -221,6 +224,7 @@ export class NameMap {
    * MapFullError.
    */
   setContainer(name: ContainerName): void {
+    this.onRemoteName.emit(name.name);
     const exists = name.addresses.length > 0 || name.isUnreachable === true;
     const isQualified = exists && name.isQualified === true;
     if (isQualified) this.#qualified.set(`${name.group} ${name.name}`, name.addresses);
