@@ -2,10 +2,9 @@
 import { FIRST_NAMED_IDENTITY } from '../../base/identity/index.ts';
 import { CASTS } from '../support/cast.ts';
 import { type Case, caseOf, inOrder, leaving, packetFrom, runCases, type Step } from './case.ts';
-import { only } from './connection.ts';
+import { alter } from './connection.ts';
 import { PEER_WORLD } from './policy-entries.ts';
 import { after, EGRESS, LATER, nextPolicy, proxied, rules, slots } from './proxy-rules.ts';
-import type { Rig } from './rig.ts';
 
 /** The identities of an address with one, two and three names. */
 const [ONE, TWO, THREE] = [FIRST_NAMED_IDENTITY, FIRST_NAMED_IDENTITY + 1, FIRST_NAMED_IDENTITY + 2];
@@ -37,10 +36,7 @@ for (const { family, web, world, partner } of CASTS) {
     rig.maps.former.set(LATER, web.identity),
   );
   const further = inOrder(resolved(TWO), resolved(TWO, LATER));
-  const withoutPeer = (rig: Rig): void => {
-    const [key, entry] = only(rig);
-    rig.maps.ct.set(key, { ...entry, setPeer: 0 });
-  };
+  const ofOlderVersion: Step = (rig) => alter(rig, { setPeer: 0 });
   const gets = (name: string, egress: number, ...steps: Step[]): Case =>
     caseOf(name, sent, proxied(data, { egress }), after(slots({ egress: 3 }), ...steps));
   const another = syn.tcp({ sourcePort: 40001 });
@@ -81,6 +77,17 @@ for (const { family, web, world, partner } of CASTS) {
         ofWeb({ [ONE]: 3, [TWO]: 2 }),
       ),
       gets(
+        'a connection whose set a further name has not changed follows the rules of its address',
+        2,
+        ofWeb({ [ONE]: 1, [TWO]: 1 }),
+        resolved(ONE),
+        [leaving(web), syn],
+        resolved(TWO),
+        sent,
+        nextPolicy,
+        usual,
+      ),
+      gets(
         'a connection leaves its set if new rules give its address other grants',
         3,
         outlasted,
@@ -107,8 +114,16 @@ for (const { family, web, world, partner } of CASTS) {
         2,
         opened,
         rules(web.identity, EGRESS, 1),
-        withoutPeer,
+        ofOlderVersion,
         resolved(TWO),
+      ),
+      gets(
+        'a connection that an older version has admitted keeps its set through an allow',
+        1,
+        opened,
+        rules(web.identity, EGRESS, 1),
+        ofOlderVersion,
+        allowed,
       ),
       gets(
         'a connection leaves its set if its client gets an unrelated identity',
@@ -123,7 +138,7 @@ for (const { family, web, world, partner } of CASTS) {
       gets(
         'a connection from after an allow keeps its set through a further name',
         2,
-        usual,
+        ofWeb({ [ONE]: 1 }),
         allowed,
         [leaving(web), syn],
         resolved(TWO, LATER),
