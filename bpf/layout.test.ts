@@ -58,7 +58,7 @@ const CODECS: Record<string, Codec> = {
   slotKey: { size: l.slotKeySize, decode: l.decodeSlotKey, encode: l.encodeSlotKey, unused: 2 },
   ctKey: { size: l.ctKeySize, decode: l.decodeCtKey, encode: l.encodeCtKey, unused: 0 },
   ctEnd: { size: l.ctEndSize, decode: l.decodeCtEnd, encode: l.encodeCtEnd, unused: 0 },
-  ctEntry: { size: l.ctEntrySize, decode: l.decodeCtEntry, encode: l.encodeCtEntry, unused: 6 },
+  ctEntry: { size: l.ctEntrySize, decode: l.decodeCtEntry, encode: l.encodeCtEntry, unused: 2 },
   edgeKey: { size: l.edgeKeySize, decode: l.decodeEdgeKey, encode: l.encodeEdgeKey, unused: 0 },
   edgeCount: { size: l.edgeCountSize, decode: l.decodeEdgeCount, encode: l.encodeEdgeCount, unused: 4 },
   share: { size: l.shareSize, decode: l.decodeShare, encode: l.encodeShare, unused: 0 },
