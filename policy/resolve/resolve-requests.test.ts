@@ -28,7 +28,7 @@ const REQUESTS: Partial<PortRule>[] = [
 
 /** Random rules that mostly select every endpoint, with rules on requests and layers. */
 const rulesWithRequests = fc
-  .tuple(random.rules, random.rules, fc.iterator(fc.nat(599)))
+  .tuple(random.rules, random.rules, fc.iterator(fc.nat(599), { minLength: Infinity }))
   .map(([some, more, numbers]) => {
     const pick = <T>(list: T[]): T => list[Number(numbers.next().value) % list.length] as T;
     const withRequests = (items: Item[] = []): Item[] =>
