@@ -72,6 +72,10 @@ export function grantTable(grants: readonly Grant[]): GrantTable {
       grants,
       ({ ports, deniesRequests = false }) => deniesRequests || isIntercepted(ports),
     ),
+    interceptsAll: grants.some(
+      (grant) =>
+        grant.deniesRequests === true && grant.peers.some(({ names }) => names.includes(PUBLIC_NAMES)),
+    ),
   };
 }
 

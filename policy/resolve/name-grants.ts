@@ -33,6 +33,8 @@ export interface GrantTable {
   onlyPublic: Grants;
   /** The grants of names or ports for which the proxy intercepts TLS. The proxy needs each address that has one of them. */
   intercepted: Grants;
+  /** Whether the proxy needs every address: a denial of requests to `*` also holds at private ones, which get no grant. */
+  interceptsAll: boolean;
 }
 
 export class NameGrants {
@@ -59,6 +61,11 @@ export class NameGrants {
   /** Describes an address whose names match `selectors`. `site` has the IPv6 ranges around the host's addresses. */
   at(address: string, selectors: readonly string[], site: readonly Cidr[]): Named {
     return { selectors: selectorsAt(address, selectors, site), within: this.rangeOf(address) };
+  }
+
+  /** Whether the proxy must know an address with these grants before it can serve its connections. */
+  needsProxy(grants: Grants): boolean {
+    return this.table.interceptsAll || (grants & this.table.intercepted) !== 0n;
   }
 
   /** Returns the grants of an address. It has none unless one of them is for a name. */

@@ -134,11 +134,7 @@ test('the peer of an address has the verdicts and filters of all its selectors, 
       );
       if (peer === undefined) continue;
       if (expected.some((flow) => needsAddress(flow, names))) {
-        assert.notEqual(
-          peer.grants & grants.table.intercepted,
-          0n,
-          `${names.join()} must wait for the proxy`,
-        );
+        assert.ok(grants.needsProxy(peer.grants), `${names.join()} must wait for the proxy`);
         seen.add('intercepted');
       }
       if (peer.named.selectors.some((each) => !selectors.includes(each))) seen.add('other selectors');
@@ -196,4 +192,15 @@ test('only the answers for a name with a denied request wait for the proxy', () 
   const waits = (name: string) =>
     (grants.of(grants.at('203.0.113.1', grants.selecting(name), [])) & grants.table.intercepted) !== 0n;
   assert.deepEqual([waits('a.io'), waits('b.io')], [true, false]);
+});
+
+test('the proxy needs an address without grants only under a denial of requests to all names', () => {
+  const needsProxy = (denied: string): boolean => {
+    const { self, policy, context } = compiled({
+      ...{ labels: [`weir:egress-deny=${denied}`], imported: [], allows: [], network: undefined },
+      ...{ mode: 'on', policyMode: 'default', checksServerNames: true, sharesFilters: false },
+    });
+    return NamedPeers.of(new SubjectPolicy(policy, self, [], context).rules).grants.needsProxy(0n);
+  };
+  assert.deepEqual(['*:443 GET', 'a.io:443 GET', '*:22'].map(needsProxy), [true, false, false]);
 });

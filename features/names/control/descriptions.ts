@@ -24,7 +24,13 @@ import { allowedNames } from '../rules/proxied-names.ts';
 import type { ResolverItems } from './items.ts';
 
 const PROTOCOLS = [UDP, TCP];
-const NO_GRANTS: GrantTable = { selectors: new Map(), ranges: new Map(), onlyPublic: 0n, intercepted: 0n };
+const NO_GRANTS: GrantTable = {
+  selectors: new Map(),
+  ranges: new Map(),
+  onlyPublic: 0n,
+  intercepted: 0n,
+  interceptsAll: false,
+};
 
 export interface DescriptionParts extends Pick<NamesOptions, 'datapath' | 'files' | 'runtime'> {
   items: ResolverItems;

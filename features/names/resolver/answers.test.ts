@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { PUBLIC_NAMES } from '../../../policy/index.ts';
 import { describeResponse, queryFor, responseTo } from '../proxy/dns.test-support.ts';
 import { reportAndDeliver } from '../proxy/name-rules.ts';
 import { Answers } from './answers.ts';
@@ -158,4 +159,13 @@ test('an intercepted name waits for the proxy once in 30 seconds, then only brie
   assert.equal(await outcomeOf(again), true);
   answers.forget();
   assert.equal(await outcomeOf(allow('tls.example', FIRST)), 'waiting');
+});
+
+test('an address without grants waits for the proxy if that needs every address', async (context) => {
+  const selectors = new Map([[PUBLIC_NAMES, 1n]]);
+  const { allow, map } = open(context, {
+    grants: { ...peersOf(...EGRESS).grants.table, selectors, interceptsAll: true },
+  });
+  assert.equal(await outcomeOf(allow('intranet.example', '192.168.1.1')), 'waiting');
+  assert.equal(map.writes, 0);
 });

@@ -116,10 +116,10 @@ export class Answers {
     let lack: Lack = 'nothing';
     for (const address of selectors.length === 0 ? [] : addresses) {
       const grants = subject.grants.of(subject.grants.at(address, selectors, site));
-      if (grants === 0n || !isExternal(address)) continue;
-      if (!this.#write(subject, address, grants, written)) lack = 'peer';
-      else if (lack === 'nothing' && (subject.isLoading || grants & subject.grants.table.intercepted))
-        lack = 'proxy';
+      const needsProxy = subject.grants.needsProxy(grants);
+      if ((grants === 0n && !needsProxy) || !isExternal(address)) continue;
+      if (grants !== 0n && !this.#write(subject, address, grants, written)) lack = 'peer';
+      else if (lack === 'nothing' && (subject.isLoading || needsProxy)) lack = 'proxy';
     }
     return lack;
   }
