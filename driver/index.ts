@@ -33,4 +33,4 @@ export { NetworkCommands, driverName } from './network-routes.ts';
 export { unprotected } from './subsystems/client.ts';
 export { dependentProjects } from './dependent-projects.ts';
 export { checkEndpointOptions } from './plugin/options.ts';
-export type { SiblingNames } from './files/docker-names.ts';
+export type { Attached, SiblingNames } from './files/docker-names.ts';

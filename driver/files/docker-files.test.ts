@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { describeError, HostError } from '../../base/core/index.ts';
+import { describeError, HostError, monotonicClock } from '../../base/core/index.ts';
 import { ownLabels } from '../labels/own-labels.test-support.ts';
 import { FakeDockerFolder, idOf } from './docker.test-support.ts';
 import { DockerFiles } from './docker-files.ts';
@@ -226,7 +226,10 @@ test('Docker resolves no name of a container that is stopped or only created, un
   folder.container('new', { networks: { app: { NetworkID: '' } } });
   const files = filesIn(() => folder);
   const namesWith = (...attached: string[]): string[] => {
-    const { networks, links } = files.siblingsOf(idOf('web'), new Set(attached.map(idOf)));
+    const { networks, links } = files.siblingsOf(
+      idOf('web'),
+      new Map(attached.map((name) => [idOf(name), []])),
+    );
     return [...networks.get('n-app')!, ...links].filter((name) => !name.endsWith('.app'));
   };
   assert.deepEqual(namesWith('web'), ['web', 'www']);
@@ -234,6 +237,25 @@ test('Docker resolves no name of a container that is stopped or only created, un
   assert.deepEqual(namesWith('old'), ['web', 'old', 'pay.example', 'linked', 'www']);
   const known = ['www', 'old', 'pay.example', 'linked'].map((name) => files.resolves(idOf('web'), name));
   assert.deepEqual(known, [true, false, false, false]);
+});
+
+test('an endpoint gives a container the names of its network, and other names wait until the cache expires', (context) => {
+  const folder = docker(context);
+  const [front, back] = [{ NetworkID: 'n-front' }, { NetworkID: 'n-back' }];
+  folder.container('web', { networks: { front }, isRunning: true });
+  folder.container('db', { networks: { back }, isRunning: true });
+  context.mock.method(monotonicClock, 'now', () => 0);
+  const files = filesIn(() => folder);
+  const namesWith = (...networks: string[]): string =>
+    [...files.siblingsOf(idOf('web'), new Map([[idOf('web'), networks]])).networks.values()]
+      .flatMap((names) => [...names])
+      .join(' ');
+  assert.equal(namesWith('n-front'), 'web web.front');
+  assert.equal(namesWith('n-front', 'n-back'), 'web web.front db db.back');
+  folder.container('new', { networks: { front }, isRunning: true });
+  assert.equal(namesWith(), 'web web.front');
+  files.expireNames();
+  assert.match(namesWith(), /new\.front/);
 });
 
 test('the private names of a container are those of --link and --add-host', (context) => {

@@ -26,7 +26,7 @@ import {
 import { ContainerList } from './container-list.ts';
 import { DnsServers } from './dns-servers.ts';
 import type { DockerFolder, DockerFolderSource } from './docker-folder.ts';
-import { DockerNames, type SiblingNames } from './docker-names.ts';
+import { type Attached, DockerNames, type SiblingNames } from './docker-names.ts';
 import { hasSandboxes, readSandbox } from './sandbox-record.ts';
 
 export interface DockerFilesOptions {
@@ -107,7 +107,7 @@ export class DockerFiles {
   }
 
   /** Returns all names for which `resolves` holds, and those of the containers in `attached`; none if that is not known. */
-  siblingsOf(containerId: string, attached: ReadonlySet<string>): SiblingNames {
+  siblingsOf(containerId: string, attached: Attached): SiblingNames {
     const folder = this.#options.folder()?.path;
     try {
       return folder === undefined ? NO_SIBLINGS : this.#names.of(folder, containerId, attached);
@@ -116,9 +116,14 @@ export class DockerFiles {
     }
   }
 
+  /** Makes the next query about names read the files, and not the cache. */
+  expireNames(): void {
+    this.#names.expire();
+  }
+
   /** Call it when Docker reports a change of a container, which may have changed its names. */
   noteChange(): void {
-    this.#names.expire();
+    this.expireNames();
     this.onChange.emit();
   }
 

@@ -20,6 +20,9 @@ export interface SiblingNames {
   links: readonly string[];
 }
 
+/** The IDs of the networks on which containers have an endpoint, by container ID. Docker stores them in its files later. */
+export type Attached = ReadonlyMap<string, readonly string[]>;
+
 /** The names of some containers. */
 interface LiveNames {
   /** By the ID of a network. */
@@ -57,11 +60,11 @@ export class DockerNames {
   }
 
   /**
-   * Returns the names that Docker resolves for a container. `attached` has the IDs of containers that count as running
-   * although their files do not say so yet. A set stays the same object while nothing changes.
+   * Returns the names that Docker resolves for a container. The containers in `attached` count as running, and this one as
+   * connected, although their files do not say so yet. A set stays the same object while nothing changes.
    */
-  of(folder: string, containerId: string, attached: ReadonlySet<string>): SiblingNames {
-    const ids = this.#readNetworks(folder, containerId) ?? [];
+  of(folder: string, containerId: string, attached: Attached): SiblingNames {
+    const ids = [...(this.#readNetworks(folder, containerId) ?? []), ...(attached.get(containerId) ?? [])];
     const { byNetwork, containers } = this.#live(attached);
     const links = [...(this.#byId.get(containerId)?.networks.values() ?? [])].flatMap((each) => each.links);
     return {
@@ -130,7 +133,7 @@ export class DockerNames {
     this.#withStarting = undefined;
   }
 
-  #live(attached: ReadonlySet<string>): LiveNames {
+  #live(attached: Attached): LiveNames {
     const starting = this.#stopped.filter(({ id }) => attached.has(id));
     if (starting.length === 0) return this.#running;
     const ids = starting.map(({ id }) => id).join();

@@ -23,7 +23,8 @@ import { detachResolver, isNamespace } from '../../network/datapath/index.ts';
 import type { Endpoint, Owner } from '../../network/datapath/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import { KernelError } from '../../base/kernel/index.ts';
-import { Siblings } from './control/siblings.ts';
+import type { Attached } from '../../driver/index.ts';
+import { attachedOf, Siblings } from './control/siblings.ts';
 import { isOnlyOnDefaultBridge } from './default-bridge.ts';
 import { HeldQueries } from './held-queries.ts';
 import type { NamesOptions } from './options.ts';
@@ -297,7 +298,8 @@ function followChanges(
   datapath.onRemoving.add(() => queueMicrotask(wake));
   for (const event of [datapath.enforcement.onApplied, nameMap.onChange, resolver.link.onLost])
     event.add(wake);
-  resolver.onUnknownName.add(() => siblings.update());
+  // Docker reports a `network connect` before it has stored it, so the cache can be outdated although no event follows.
+  resolver.onUnknownName.add(() => (files.expireNames(), siblings.update()));
   files.onChange.add(() => {
     if (siblings.clients.size === 0) return;
     scope.noteSlowChange();
@@ -313,8 +315,7 @@ export function openDockerDns(options: Omit<DockerDnsOptions, 'held' | 'siblings
 } {
   const { datapath, files, networks, resolver, supervisor } = options;
   const { link, resolvers } = resolver;
-  const attached = (): Set<string> =>
-    new Set(datapath.endpoints.list().flatMap(({ owner }) => owner?.containerId ?? []));
+  const attached = (): Attached => attachedOf(datapath.endpoints.list());
   const siblings = new Siblings({ files, attached, items: link.items, maps: () => resolvers.siblings });
   const held = new HeldQueries({ ...options, resolvers });
   const dockerDns = new DockerDns({ ...options, held, siblings });

@@ -4,7 +4,7 @@
  * its place.
  */
 import type { Listeners, Supervisor } from '../../base/core/index.ts';
-import type { SiblingNames } from '../../driver/index.ts';
+import type { Attached, SiblingNames } from '../../driver/index.ts';
 import type { Datapath, NameMap } from '../../network/datapath/index.ts';
 import type { Endpoints, Networks, Runtime } from '../../network/endpoint/index.ts';
 
@@ -28,8 +28,10 @@ export interface Resolvers {
   };
   /** Whether the runtime's own server resolves a name for a container. */
   resolves(containerId: string, name: string): boolean;
-  /** Returns all names for which `resolves` holds, and those of the starting containers among the IDs in `attached`. */
-  siblingsOf(containerId: string, attached: ReadonlySet<string>): SiblingNames;
+  /** Returns all names for which `resolves` holds, and those that it will know through the endpoints in `attached`. */
+  siblingsOf(containerId: string, attached: Attached): SiblingNames;
+  /** Makes the next of these calls read the runtime's files, and not a cache. */
+  expireNames(): void;
   /** Called when these may have changed. */
   onChange: Listeners;
   /** Whether `resolves` knows every name that the runtime's server resolves for a container. */

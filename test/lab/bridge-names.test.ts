@@ -1,6 +1,7 @@
 /** Tests domains, requests, TLS and secrets on Docker's own bridges. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { callApi, setPolicy, statusOf } from './api.ts';
 import { allAdmitted, drops, startBridged, turnBridges } from './bridge-lab.ts';
@@ -134,6 +135,31 @@ test("Docker's server forwards nothing for a container without egress, or one th
   assert.equal(await dig(host, 'bot', 'api.example'), SITE);
   assert.ok(!asked.includes('leak.example'));
   await remove(host, 'wrong');
+});
+
+test('the names of docker network connect resolve at once, also if the agent is busy', async (host) => {
+  await host.docker('network', 'create', 'further');
+  const peer = await startBridged(host, 'peer', { network: 'further' });
+  await startBridged(host, 'joiner', { network, flags, labels });
+  const lookUp = (name: string): Promise<string> => dig(host, 'joiner', '+tries=2', '+time=5', name);
+  assert.equal(await lookUp('web'), web);
+  process.kill(host.agentPid, 'SIGSTOP');
+  let answers;
+  try {
+    await host.docker('network', 'connect', 'further', 'joiner');
+    await host.docker('network', 'connect', '--alias', 'late', network, 'peer');
+    answers = Promise.all(['peer', 'late'].map(lookUp));
+    // A refusal would arrive in this time.
+    await Promise.race([answers, setTimeout(500)]);
+  } finally {
+    process.kill(host.agentPid, 'SIGCONT');
+  }
+  const [byName, byAlias] = await answers;
+  const second = await addressOf(host, 'peer', network);
+  await remove(host, 'peer', 'joiner');
+  await host.docker('network', 'rm', 'further');
+  assert.ok([peer, second].includes(byName!), `peer is at "${byName}"`);
+  assert.equal(byAlias, second);
 });
 
 /** Starts a container on the default bridge, whose only query has to wait. Its kernel keeps packets for minutes. */

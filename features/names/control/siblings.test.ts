@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ERRNO, MapFullError } from '../../../base/kernel/index.ts';
 import type { SiblingMaps } from '../../../bpf/index.ts';
+import type { Owner } from '../../../network/datapath/index.ts';
 import { ResolverItems } from './items.ts';
-import { type SiblingClient, Siblings } from './siblings.ts';
+import { attachedOf, type SiblingClient, Siblings } from './siblings.ts';
 
 function memoryMap<Key, Value>() {
   const stored = new Map<string, [Key, Value]>();
@@ -29,7 +30,7 @@ function open() {
   const [items, opened] = [new ResolverItems(false), { count: 0 }];
   const options: ConstructorParameters<typeof Siblings>[0] = {
     items,
-    attached: () => new Set(),
+    attached: () => new Map(),
     maps: () => (opened.count++, maps as unknown as SiblingMaps),
     files: {
       knowsAllNames: () => true,
@@ -142,4 +143,15 @@ test('a full map of names is no error, and another failure is retried', () => {
   maps.names.error = undefined;
   siblings.update();
   assert.deepEqual([1, 2].map(passed), ['api,web', 'api,db,link']);
+});
+
+test('a container is attached to the networks of all its endpoints', () => {
+  const owner = { containerId: 'web' } as Owner;
+  const endpoints = [
+    { owner, networkId: 'front' },
+    { networkId: 'other' },
+    { owner },
+    { owner, networkId: 'back' },
+  ];
+  assert.deepEqual(attachedOf(endpoints), new Map([['web', ['front', 'back']]]));
 });

@@ -6,7 +6,8 @@ import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { MapFullError } from '../../../base/kernel/index.ts';
 import type { SiblingMaps } from '../../../bpf/index.ts';
-import { encodeName, isMapName } from '../../../network/datapath/index.ts';
+import type { Attached } from '../../../driver/index.ts';
+import { encodeName, type Endpoint, isMapName } from '../../../network/datapath/index.ts';
 import { findDenial, type LookupDenial } from '../../../policy/index.ts';
 import type { Resolvers } from '../options.ts';
 import type { ResolverItems } from './items.ts';
@@ -28,8 +29,8 @@ export interface SiblingClient {
 
 interface Options {
   files: Pick<Resolvers, 'knowsAllNames' | 'siblingsOf'>;
-  /** Returns the IDs of the containers that have an endpoint. Docker knows their names before its files say that they run. */
-  attached: () => ReadonlySet<string>;
+  /** Returns the networks of all endpoints. Docker answers for an endpoint before its files have it. */
+  attached: () => Attached;
   items: ResolverItems;
   maps: () => SiblingMaps;
 }
@@ -55,7 +56,7 @@ export class Siblings {
     const { files, items } = this.#options;
     const tables: Tables = { lists: new Map(), clients: new Map() };
     const used = new Set<string>();
-    const attached = this.clients.size === 0 ? new Set<string>() : this.#options.attached();
+    const attached: Attached = this.clients.size === 0 ? new Map() : this.#options.attached();
     for (const [id, client] of this.clients) {
       const { networks, links } = files.siblingsOf(client.containerId, attached);
       for (const [network, names] of networks)
@@ -75,6 +76,14 @@ export class Siblings {
     writeTables(this.#options.maps(), tables);
     this.#written = tables;
   }
+}
+
+export function attachedOf(endpoints: readonly Pick<Endpoint, 'networkId' | 'owner'>[]): Attached {
+  const attached = new Map<string, string[]>();
+  for (const { networkId, owner } of endpoints)
+    if (owner !== undefined && networkId !== undefined)
+      attached.getOrInsert(owner.containerId, []).push(networkId);
+  return attached;
 }
 
 /** Returns the lists of a container by their keys. With denials, it has one list of its own, without the denied names. */

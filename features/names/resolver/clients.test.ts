@@ -113,3 +113,11 @@ test('queries share an open question, and the same one is asked at most every 10
   void clients.refresh(CLIENT, LONG_MS);
   assert.equal(asked.length, 3);
 });
+
+test('a query that may wait long does not share the question of one that gives up early', async (context) => {
+  const { clients, pass } = open(context);
+  const [brief, long] = [clients.refresh(CLIENT, BRIEF_MS), clients.refresh(CLIENT, LONG_MS)];
+  await pass(BRIEF_MS);
+  assert.notEqual(await outcomeOf(brief), 'waiting');
+  assert.equal(await outcomeOf(long), 'waiting');
+});

@@ -18,7 +18,7 @@ export class Clients {
   readonly #parts: ResolverParts;
   readonly #byKey = new Map<string, ClientRules>();
   readonly #byAddress = new Map<string, ClientRules>();
-  /** The recent questions, by client and path. */
+  /** The recent questions, by client, patience and path. */
   readonly #asked = new Map<string, { at: number; reply: Promise<unknown> | undefined }>();
 
   constructor(parts: ResolverParts) {
@@ -89,7 +89,7 @@ export class Clients {
 
   /** Asks the agent for the current items of a client, unless it has just sent them. */
   refresh(client: string, patienceMs: number, path?: QueryPath): Promise<unknown> | undefined {
-    const [key, now] = [`${client} ${path && pathKey(path)}`, monotonicClock.now()];
+    const [key, now] = [`${client} ${patienceMs} ${path && pathKey(path)}`, monotonicClock.now()];
     for (const [each, { at, reply }] of this.#asked) {
       if (now - at < REFRESH_MS) break;
       if (reply === undefined) this.#asked.delete(each);

@@ -6,11 +6,18 @@ import { test, type TestContext } from 'node:test';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { until } from '../../../base/core/wait.test-support.ts';
 import { DatagramSocket, listening, openBound } from '../../../base/kernel/index.ts';
-import { ALLOWED, describeResponse, HOST, queryFor, responsesUntilEnd } from '../proxy/dns.test-support.ts';
+import {
+  ALLOWED,
+  DENIED,
+  describeResponse,
+  HOST,
+  queryFor,
+  responsesUntilEnd,
+} from '../proxy/dns.test-support.ts';
 import { withLength } from '../proxy/stream.ts';
 import { DockerServer } from './docker-server.ts';
 import type { Served } from './protocol.ts';
-import { LONG_MS } from './questions.ts';
+import { BRIEF_MS, LONG_MS } from './questions.ts';
 import type { ServerParts } from './server-parts.ts';
 import { ResolverState } from './state.ts';
 
@@ -21,14 +28,14 @@ const SERVED: Served = {
 };
 
 /** Serves a container on loopback. `ways` lists from where it would send queries to its server, which gets none. */
-async function serve(context: TestContext, change: Partial<Served> = {}) {
+async function serve(context: TestContext, change: Partial<Served> = {}, rules = ALLOWED) {
   const patiences: number[] = [];
   const [ways, reported]: [string[], string[]] = [[], []];
   const idle = Object.assign(new EventEmitter(), { close() {}, connect() {}, send() {} });
   const parts = sketchOf<ServerParts>({
     maps: { unanswered: { entries: () => [].values() } },
     clients: {
-      forwarded: () => ALLOWED,
+      forwarded: () => rules,
       prepareForwarded: () => undefined,
       refresh: (_, ms) => void patiences.push(ms),
     },
@@ -40,7 +47,8 @@ async function serve(context: TestContext, change: Partial<Served> = {}) {
     openAtPort: () => (ways.push('UDP at the port'), idle),
     connectAtPort: () => (ways.push('TCP at the port'), new Socket().on('error', () => {})),
   };
-  const server = new DockerServer(Object.assign(parts, { redirect, state: new ResolverState() }), 'ns', {
+  const state = new ResolverState();
+  const server = new DockerServer(Object.assign(parts, { redirect, state }), 'ns', {
     ...SERVED,
     ...change,
   });
@@ -62,6 +70,7 @@ async function serve(context: TestContext, change: Partial<Served> = {}) {
   });
   return {
     server,
+    state,
     datagrams,
     stream,
     port: udp.port,
@@ -120,3 +129,21 @@ test('a name without a dot waits long for the agent while the siblings of a cont
   await until('the agent is asked', () => patiences.length > 0);
   assert.deepEqual(patiences, [LONG_MS]);
 });
+
+for (const [name, rules, patience, title] of [
+  [
+    'git',
+    DENIED,
+    LONG_MS,
+    'a denied name without a dot waits long for the agent, because it may be a new sibling',
+  ],
+  ['git', ALLOWED, BRIEF_MS, 'an allowed name without a dot waits only briefly'],
+  ['git.example', DENIED, BRIEF_MS, 'a denied name with a dot waits only briefly'],
+] as const)
+  test(title, async (context) => {
+    const { datagrams, port, patiences, state } = await serve(context, {}, rules);
+    state.set('siblings', SERVED.address, { networks: ['front'], links: [], isPartial: false });
+    datagrams.send(queryFor(name), port, HOST);
+    await until('the agent is asked', () => patiences.length > 0);
+    assert.deepEqual(patiences, [patience]);
+  });

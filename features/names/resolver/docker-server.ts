@@ -112,11 +112,9 @@ export class DockerServer {
         const remote = hasReplicas ? this.remote.prepare(address, name, isLikely) : undefined;
         if (remote !== undefined || !this.#mayBeNew(name, protocol)) return remote;
         const { clients } = this.#parts;
-        // The agent sends the siblings of a starting container last.
-        const hasSiblings = (state.get('siblings', address)?.networks.length ?? 0) > 0;
         return (
           clients.prepareForwarded(address, servers[0]!, protocol) ??
-          clients.refresh(address, hasSiblings || name.includes('.') ? BRIEF_MS : LONG_MS)
+          clients.refresh(address, this.#patienceFor(name, protocol))
         );
       },
     };
@@ -128,14 +126,27 @@ export class DockerServer {
     return forms.some((each) => isMapName(each) && resolve(encodeName(each)) !== undefined);
   }
 
-  /** Whether a query would be refused or leave the host, although its name may be that of a container that is just starting. */
+  /** Whether a query would be refused or leave the host, although its name may be that of a new sibling. */
   #mayBeNew(name: string, protocol: number): boolean {
     const { address, servers, isForwardedInside } = this.#served;
     if (isForwardedInside || servers.length === 0 || this.#parts.state.isSibling(address, name)) return false;
-    const rules = this.#parts.clients.forwarded(address, servers[0]!, protocol);
-    return (
-      !name.includes('.') || !(rules.isAllowed(name) || rules.isAudited?.() === true || isSearch(name, rules))
-    );
+    return !name.includes('.') || this.#isDenied(name, protocol);
+  }
+
+  /** Whether a lookup fails unless its name is that of a sibling. */
+  #isDenied(name: string, protocol: number): boolean {
+    const rules = this.#parts.clients.forwarded(this.#served.address, this.#served.servers[0]!, protocol);
+    return !(rules.isAllowed(name) || rules.isAudited?.() === true || isSearch(name, rules));
+  }
+
+  /**
+   * Returns how long a query waits for the current siblings. A denied name without a dot is most likely that of a container,
+   * and loses nothing by a wait. One with a dot must not hold up allowed work, as when a database looks up its client.
+   */
+  #patienceFor(name: string, protocol: number): number {
+    // The agent sends the siblings of a starting container last.
+    const isStarting = (this.#parts.state.get('siblings', this.#served.address)?.networks.length ?? 0) === 0;
+    return !name.includes('.') && (isStarting || this.#isDenied(name, protocol)) ? LONG_MS : BRIEF_MS;
   }
 
   #rules(): Omit<ContainerDnsOptions, 'resolve' | 'connect' | 'port'> {
