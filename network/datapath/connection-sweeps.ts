@@ -55,9 +55,7 @@ export class ConnectionSweeps {
     for (const address of addresses) this.#removedAddresses.add(address);
     this.#removalTimer ??= setTimeout(() => {
       this.#removalTimer = undefined;
-      // On its bridges, Docker gives a free address to the very next container, whose connections must stay.
-      const { endpoints } = this.#options;
-      const removed = [...this.#removedAddresses].filter((each) => !endpoints.withAddress(each)?.isBridged);
+      const removed = [...this.#removedAddresses];
       this.#removedAddresses.clear();
       void this.run(removed);
     }, SETTLE_MS).unref();
@@ -84,10 +82,11 @@ export class ConnectionSweeps {
   }
 
   #enqueue(removed?: Removed): Promise<void> {
-    const { conntrack, limits } = this.#options;
+    const { conntrack, endpoints, limits } = this.#options;
     const sweep = this.#inProgress.then(async () => {
       if (this.#isClosed) return;
-      await conntrack.sweep(removed);
+      // On its bridges, Docker gives a free address to the very next container, whose connections must stay.
+      await conntrack.sweep(removed, (address) => endpoints.withAddress(address)?.isBridged === true);
       await limits.review();
     });
     this.#inProgress = sweep.catch(() => undefined); // The caller gets the error from `sweep`.

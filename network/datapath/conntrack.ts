@@ -279,10 +279,15 @@ export class Conntrack {
     return new Set(Array.from(found, (bytes) => addressFromBytes(Buffer.from(bytes, 'latin1'))));
   }
 
-  /** Removes expired connections and all connections of removed addresses. */
-  async sweep(removed: Removed = []): Promise<void> {
+  /**
+   * Removes expired connections and all connections of removed addresses. `isReused` exempts an address. It is called just
+   * before each deletion, because containers can start between two batches.
+   */
+  async sweep(removed: Removed = [], isReused?: (address: string) => boolean): Promise<void> {
     const now = tickNow();
-    const isRemoved = typeof removed === 'function' ? matcherForTest(removed) : matcherForList(removed);
+    const matches = typeof removed === 'function' ? matcherForTest(removed) : matcherForList(removed);
+    const isRemoved: AddressTest = (bytes, at) =>
+      matches(bytes, at) && !isReused?.(addressFromBytes(bytes, at));
     for (const { map } of this.#translations)
       await this.#sweep(
         map,
