@@ -5,7 +5,7 @@ info:
   license: { name: Apache-2.0, identifier: Apache-2.0 }
   description: |
     HTTP and JSON on the unix socket /run/weir/weir.sock. Every response that is not 2xx contains an Error.
-    scripts/generate-api writes the types, the paths and the checks of requests from this file. `x-checks` has further
+    scripts/generate writes the types, the paths and the checks of requests from this file. `x-checks` has further
     keywords for these checks, or ones that replace those beside it.
 servers:
   - url: http://localhost

@@ -2,7 +2,7 @@
 /*
  * Lists the structs and enums that the agent shares with the programs. This object is never loaded. It only refers to
  * each type, so that the compiler writes the type's layout into the object's type information (BTF).
- * scripts/generate-layout reads that, and writes the TypeScript codecs in layout.gen.ts.
+ * scripts/generate reads that, and writes the TypeScript codecs in layout.gen.ts.
  */
 #include "lib/block-scope.h"
 #include "lib/gateway/arp.h"

@@ -1,5 +1,5 @@
 /**
- * Building blocks for checking requests to the API. scripts/generate-api combines them into the checks of each operation of
+ * Building blocks for checking requests to the API. scripts/generate combines them into the checks of each operation of
  * openapi.yaml (request-checks.gen.ts). A failed check throws UserError REQUEST_INVALID, with one line that names the
  * parameter or field.
  */

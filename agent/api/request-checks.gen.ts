@@ -1,4 +1,4 @@
-// Generated from agent/openapi.yaml by scripts/generate-api. Do not edit.
+// Generated from agent/openapi.yaml by scripts/generate. Do not edit.
 /* oxlint-disable */
 import * as c from './checks.ts';
 

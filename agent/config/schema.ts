@@ -1,5 +1,5 @@
 /**
- * Derives the JSON schema of /etc/weir/weir.yaml from the settings, for editors; scripts/generate-reference writes it to
+ * Derives the JSON schema of /etc/weir/weir.yaml from the settings, for editors; scripts/generate writes it to
  * docs/schemas/settings.json. It checks keys, choices and ranges of numbers. Only the agent checks other values, such as
  * addresses.
  */

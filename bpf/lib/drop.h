@@ -5,7 +5,7 @@
  * these; only entry programs turn them into events and counters.
  *
  * The comment of a reason has its name for filters and metrics, its text for flows, and its explanation for users.
- * scripts/generate-layout and scripts/generate-reference read them. Links start in docs/reference.
+ * scripts/generate reads them. Links start in docs/reference.
  */
 #pragma once
 

@@ -23,7 +23,7 @@ export function addHelp(program: Command, context: Context): void {
     });
 }
 
-/** Returns the text of a JSON schema. scripts/generate-reference writes these files. */
+/** Returns the text of a JSON schema. scripts/generate writes these files. */
 export function readSchema(name: (typeof SCHEMAS)[number]): string {
   return readFileSync(installedPath(`docs/schemas/${name}.json`), 'utf8');
 }

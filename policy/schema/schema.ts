@@ -1,5 +1,5 @@
 /**
- * The JSON schema of a policy file, for editors; scripts/generate-reference writes it to docs/schemas/policy.json. It
+ * The JSON schema of a policy file, for editors; scripts/generate writes it to docs/schemas/policy.json. It
  * recognizes the format of a document as ../parse/parse.ts does: rules, Kubernetes objects, a Compose file or a backup.
  *
  * It accepts what the parser accepts, if the keys have their documented case. It checks fields, types and enumerated

@@ -1,4 +1,4 @@
-// The tables of docs/reference/metrics.md, from the snapshot that scripts/generate-interfaces reads out of the code.
+// The tables of docs/reference/metrics.md, from the snapshot that scripts/generate reads out of the code.
 import { plain, table } from './markdown.js';
 import { read } from './sources.js';
 

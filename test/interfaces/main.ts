@@ -1,4 +1,4 @@
-/** Entry point of scripts/generate-interfaces, which describes the options. */
+/** The step `interfaces` of scripts/generate, which describes the options. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -24,10 +24,10 @@ if (faults.length > 0)
   fail(...faults, `This breaks release ${version}: see "Interfaces" in CONTRIBUTING.md.`);
 if (values.release && packaged === version) fail(`${version} is frozen: raise the version in package.json`);
 if (!values.release && packaged !== version)
-  fail(`${packaged} is not frozen: run scripts/generate-interfaces --release`);
+  fail(`${packaged} is not frozen: run scripts/generate --release`);
 
 for (const [name, text] of Object.entries(values.release ? freeze(current, packaged) : files)) {
   if (text === stored[name]) continue;
-  if (values.check) fail(`${FOLDER}/${name}.txt is not up to date: run scripts/generate-interfaces`);
+  if (values.check) fail(`${FOLDER}/${name}.txt is not up to date: run scripts/generate`);
   writeFileSync(`${FOLDER}/${name}.txt`, text);
 }
