@@ -81,7 +81,13 @@ export { Nodes } from './nodes/nodes.ts';
 export type { Node, NodeFacts } from './nodes/nodes.ts';
 export { connectWithKey, Link, listenWithKeys } from './link.ts';
 export type { Outage } from './nodes/dead-host.ts';
-export { type Peer, PEER_CHANNEL_PORT, PeerChannel, type RequestTimeout } from './nodes/peer-channel.ts';
+export {
+  MAX_ANSWER_MS,
+  type Peer,
+  PEER_CHANNEL_PORT,
+  PeerChannel,
+  type RequestTimeout,
+} from './nodes/peer-channel.ts';
 export { type RecordChange, RecordJournal } from './record-journal.ts';
 export { SharedRecords } from './shared-records.ts';
 export { Slices } from './claims/slices.ts';
@@ -90,7 +96,7 @@ export type { Access, Certificates, Cluster } from './cluster.ts';
 export { ClusterMembers } from './managed/members.ts';
 export { watchHosts } from './claims/watch-hosts.ts';
 export { type ForeignRange, MeshPrefixes } from './mesh-prefixes.ts';
-export { type Question, Questions } from './questions.ts';
+export { ANSWER_MS, OBSERVATIONS_QUESTION, Questions } from './questions.ts';
 export {
   withMembership,
   isUnreadable,

@@ -24,7 +24,7 @@ export { findProjectClash } from './policy/status.ts';
 export { HostPresets } from './presets/host-presets.ts';
 export { PENDING_KEY } from './policy/pending.ts';
 export {
-  askForEndpoints,
+  ENDPOINTS_QUESTION,
   clusterEndpoints,
   hostEndpoints,
   type HostEndpoints,

@@ -5,7 +5,7 @@
  * Each agent reduces its datapath's connection table to one entry for each client, server and port. The agent that
  * serves the page collects these lists from the other hosts with a "question", a request from one agent to another.
  */
-import { type api, describeError, labelWithoutCredentials } from '../base/core/index.ts';
+import { type api, labelWithoutCredentials } from '../base/core/index.ts';
 import { labelledCluster, isCidrIdentity } from '../base/identity/index.ts';
 import type { Questions } from '../cluster/index.ts';
 import type { Datapath } from '../network/datapath/index.ts';
@@ -13,7 +13,6 @@ import { bpfViews } from '../network/index.ts';
 import type { NetworkConfig } from '../network/settings.ts';
 
 export const OPEN_QUESTION = 'open-connections';
-const ANSWER_MS = 5_000;
 /** The most connections that a host reports. The map has fewer edges than this. */
 const MAX_CONNECTIONS = 5_000;
 
@@ -75,16 +74,10 @@ export async function hostConnections({ datapath, labelsOf }: Sources): Promise<
 /** Returns the open connections of this host, followed by those of the other hosts. */
 export async function clusterConnections(parts: Sources): Promise<api.OpenConnections> {
   const { questions, config } = parts;
-  const ofThisHost = hostConnections(parts).then((connections) => ({ node: config.nodeName, connections }));
-  const others = questions.others.toSorted().map((node) =>
-    questions.ask(node, OPEN_QUESTION, {}, ANSWER_MS).then(
-      (answer) => ({ node, connections: answer as api.OpenConnection[] }),
-      (error: unknown) => ({ node, reason: describeError(error) }),
-    ),
-  );
-  const answers = await Promise.all([ofThisHost, ...others]);
-  return {
-    hosts: answers.filter((answer) => 'connections' in answer),
-    unavailable: answers.filter((answer) => 'reason' in answer),
-  };
+  const [own, { answers, unavailable }] = await Promise.all([
+    hostConnections(parts),
+    questions.askAll<api.OpenConnection[]>(OPEN_QUESTION, {}),
+  ]);
+  const others = Array.from(answers, ([node, connections]) => ({ node, connections }));
+  return { hosts: [{ node: config.nodeName, connections: own }, ...others], unavailable };
 }

@@ -4,6 +4,8 @@
  * at most a few times a second, however many flows arrive.
  */
 import type { api } from '../base/core/index.ts';
+// past the index: it would not load in a browser
+import { describeUnavailable } from '../base/core/no-answer.ts';
 import { type Answer, HistoryReader } from './history.ts';
 import { get, open } from './http.ts';
 import { errorMessage } from './model/perform.ts';
@@ -130,8 +132,7 @@ export class Live {
     try {
       const { hosts, unavailable } = await get<api.OpenConnections>('v1/connections');
       this.traffic.setOpen(hosts.flatMap(({ node, connections }) => openLinks(connections, endpoints, node)));
-      this.connectionsProblem =
-        unavailable.map(({ node, reason }) => `host ${node}: ${reason}`).join('; ') || undefined;
+      this.connectionsProblem = describeUnavailable(unavailable) || undefined;
     } catch (error) {
       this.connectionsProblem = errorMessage(error);
     }

@@ -3,6 +3,7 @@ import test from 'node:test';
 import type { api, Routes } from '../../base/core/index.ts';
 import { schemaErrors, schemaOf } from '../../base/core/schema.test-support.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
+import { questionsTo } from '../../cluster/questions.test-support.ts';
 import { collectSuggestions } from '../../features/suggest/index.ts';
 import { type ParsedTrace, tracePolicy } from '../../features/trace/index.ts';
 import type { EndpointView, Network } from '../../network/endpoint/index.ts';
@@ -140,7 +141,7 @@ const parts: Sources = sketchOf<Sources>({
     ],
   },
   extensions: new Extensions(),
-  questions: { others: [] },
+  questions: questionsTo(),
   requests: { limits: () => ({}) },
   labelsOf: (id: number): string[] => labelsOfIdentity(parts, id),
 });

@@ -15,7 +15,7 @@ export * from './drop-reasons.ts';
 export * from './durable-file.ts';
 export * from './edit-distance.ts';
 export * from './errors.ts';
-export { NO_ANSWER } from './no-answer.ts';
+export { describeUnavailable, NO_ANSWER } from './no-answer.ts';
 export * from './extension-point.ts';
 export * from './groups.ts';
 export { helpMark } from './help-mark.ts';

@@ -29,7 +29,7 @@ const KEY = 'cluster/trust/peer-key';
 const MAX_LINE = 128 << 20;
 const TIMEOUT_MS = 2_000;
 /** Time that the receiver of a request has for its answer, and that it gives a sender at any distance for the request. */
-const ANSWER_MS = 15_000;
+export const MAX_ANSWER_MS = 15_000;
 /**
  * The limit for connections from one address. A host has one at a time, but its containers can open more with its
  * address.
@@ -87,13 +87,13 @@ export class PeerChannel {
   /** Receives messages until the caller closes the server. `onMessage` returns the answer. Rejects if the port is in use. */
   listen(port: number, onMessage: (node: string, message: unknown) => unknown): Promise<Server> {
     const answer = async (sender: string, link: Link): Promise<void> => {
-      const message = await link.receive(ANSWER_MS);
+      const message = await link.receive(MAX_ANSWER_MS);
       if (!(await server).listening) throw new Error('the server is closed');
       link.send(await onMessage(sender, message));
       link.end();
     };
     const server = listenWithKeys(port, {
-      handshakeMs: ANSWER_MS,
+      handshakeMs: MAX_ANSWER_MS,
       // The client sends its host name as the PSK identity. The handshake succeeds only if it has that host's key.
       keyOf: (sender) => this.#preSharedKey(sender, sender),
       onConnection: (socket) => this.#admitConnection(socket),
@@ -113,7 +113,7 @@ export class PeerChannel {
     to: string,
     port: number,
     message: unknown,
-    timeout: RequestTimeout = ANSWER_MS,
+    timeout: RequestTimeout = MAX_ANSWER_MS,
   ): Promise<unknown> {
     const { node: identity, peers, roundTripTo } = this.#options;
     const [host, psk] = [peers().get(to)?.address, this.#preSharedKey(to, identity)];

@@ -4,7 +4,7 @@
  * command may be gone. Without such changes, nothing is sent.
  */
 import { type api, describeError, monotonicClock } from '../../base/core/index.ts';
-import type { Questions } from '../../cluster/index.ts';
+import { MAX_ANSWER_MS, type Questions } from '../../cluster/index.ts';
 import type { SharedChange } from './change-log.ts';
 import type { ListChange } from './list-change.ts';
 import type { SharedChanges } from './shared-changes.ts';
@@ -109,7 +109,7 @@ export class OtherHosts {
     this.#catchingUp.add(node);
     try {
       const ids = changes.map(({ id }) => id);
-      const answer = (await this.#questions.ask(node, MISSING_QUESTION, ids)) as Answer;
+      const answer = await this.#ask(node, MISSING_QUESTION, ids);
       if (answer === 'busy') return;
       const missing = new Set(answer);
       for (const change of changes.filter(({ id }) => missing.has(id))) {
@@ -131,10 +131,14 @@ export class OtherHosts {
   }
 
   async #send(node: string, question: Question): Promise<string[]> {
-    let answer = (await this.#questions.ask(node, QUESTION, question)) as Answer;
-    while (answer === 'busy')
-      answer = (await this.#questions.ask(node, OUTCOME_QUESTION, outcomeKey(question))) as Answer;
+    let answer = await this.#ask(node, QUESTION, question);
+    while (answer === 'busy') answer = await this.#ask(node, OUTCOME_QUESTION, outcomeKey(question));
     return answer;
+  }
+
+  /** Waits as long as a question may take, because an import can delay the answer `busy`. */
+  #ask(node: string, question: string, body: unknown): Promise<Answer> {
+    return this.#questions.ask(node, question, body, MAX_ANSWER_MS) as Promise<Answer>;
   }
 
   #receive(question: Question): Promise<Answer> {

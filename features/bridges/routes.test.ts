@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api, Call } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
+import { downHost, questionsTo } from '../../cluster/questions.test-support.ts';
 import { bridgeRoutes, type RouteSources } from './routes.ts';
 
 /** Returns the host `a`. Its cluster has the hosts `b`, which runs the same handlers, and `dead`. */
 function host(change: Partial<RouteSources> = {}, obstacle?: string) {
-  const handlers = new Map<string, (question: never) => unknown>();
   const audited: object[] = [];
   const bridges = {
     isOn: false,
@@ -17,14 +17,7 @@ function host(change: Partial<RouteSources> = {}, obstacle?: string) {
   const routes = bridgeRoutes({
     node: 'a',
     bridges,
-    questions: {
-      others: ['dead', 'b'],
-      handle: (name, handler) => void handlers.set(name, handler),
-      ask: async (node, name, question) => {
-        if (node === 'dead') throw new Error('no answer');
-        return handlers.get(name)!(question as never);
-      },
-    },
+    questions: questionsTo({ dead: downHost, b: 'same' }),
     hasDocker: () => true,
     containers: async () => [],
     domainLists: () => [],

@@ -7,16 +7,15 @@ import {
   HostError,
   type Routes,
 } from '../../base/core/index.ts';
-import type { Questions } from '../../cluster/index.ts';
+import { MAX_ANSWER_MS, type Questions } from '../../cluster/index.ts';
 import type { Bridges } from './bridges.ts';
 
 const [PREVIEW, TURN] = ['bridges-preview', 'bridges-turn'];
-const [PREVIEW_MS, TURN_MS] = [6_000, 20_000];
 
 export interface RouteSources {
   node: string;
   bridges: Pick<Bridges, 'isOn' | 'view' | 'turn' | 'requirePossible'>;
-  questions: Pick<Questions, 'others' | 'ask' | 'handle'>;
+  questions: Pick<Questions, 'others' | 'ask' | 'askAll' | 'handle'>;
   hasDocker: () => boolean;
   containers: () => Promise<api.BridgedContainer[]>;
   domainLists: () => string[];
@@ -32,32 +31,31 @@ export function bridgeRoutes(sources: RouteSources): Routes {
     if (on !== wasOn) audit({ event: 'bridges.turn', on });
     return bridges.view();
   };
-  const previewOn = (node: string): Promise<api.BridgesPreview> =>
-    questions.ask(node, PREVIEW, {}, PREVIEW_MS).then(
-      (answer) => answer as api.BridgesPreview,
-      (error: unknown) => ({
-        node,
-        state: 'unknown',
-        obstacle: describeError(error),
-        containers: [],
-        domainLists: [],
-      }),
-    );
   questions.handle(PREVIEW, () => previewHere(sources));
   questions.handle(TURN, ({ on }: api.BridgesChoice) => turn(on, sources.auditRemote));
   return {
     getBridges: () => bridges.view(),
-    previewBridges: ({ query }) =>
-      Promise.all([
+    previewBridges: async ({ query }) => {
+      const [own, { answers, unavailable }] = await Promise.all([
         previewHere(sources),
-        ...(query.allHosts ? questions.others.toSorted().map(previewOn) : []),
-      ]),
+        questions.askAll<api.BridgesPreview>(PREVIEW, {}, query.allHosts ? {} : { hosts: [] }),
+      ]);
+      const unknown = unavailable.map(({ node, reason }): api.BridgesPreview => ({
+        node,
+        state: 'unknown',
+        obstacle: reason,
+        containers: [],
+        domainLists: [],
+      }));
+      return [own, ...answers.values(), ...unknown];
+    },
     setBridges: async (call) => {
       const { on, node = sources.node } = call.body();
       if (node === sources.node) return turn(on, (change) => call.audit(change));
       if (!questions.others.includes(node))
         throw badRequest(`the cluster has no host ${JSON.stringify(node)}`);
-      const answer = await questions.ask(node, TURN, { on }, TURN_MS).catch((cause: unknown) => {
+      // The host answers when it has changed the ports of all its containers.
+      const answer = await questions.ask(node, TURN, { on }, MAX_ANSWER_MS).catch((cause: unknown) => {
         throw new HostError(
           'CLUSTER_UNREACHABLE',
           `host ${node} has not confirmed the change on its bridges`,

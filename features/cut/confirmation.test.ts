@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
+import { downHost, questionsTo } from '../../cluster/questions.test-support.ts';
 import { PolicyRepository } from '../../network/index.ts';
 import { BRIDGES_OFF } from '../ps/index.ts';
 import { Cuts, type CutSources } from './cuts.ts';
@@ -29,7 +30,7 @@ function hostWith(containers: api.ListedContainer[], others: string[] = []) {
     records: memoryStore(),
     target: { apply: () => {}, check: () => {} },
   });
-  const [steps, handlers] = [[] as string[], [] as ((question: never) => unknown)[]];
+  const steps: string[] = [];
   const list = async () => ({ containers, cuts: [], unavailable: [] });
   const sources: CutSources = {
     config: { nodeName: 'a' },
@@ -40,12 +41,9 @@ function hostWith(containers: api.ListedContainer[], others: string[] = []) {
       update: async (all) => void steps.push(`remember ${all?.map(({ id }) => id).join()}`),
     },
     audited: (_call, _event, change) => change(),
-    questions: {
-      others,
-      handle: (_, handler) => void handlers.push(handler),
-      ask: async (node, _, question) =>
-        node === 'b' ? handlers[0]!(question as never) : assert.fail('down'),
-    },
+    questions: questionsTo(
+      Object.fromEntries(others.map((node) => [node, node === 'b' ? 'same' : downHost])),
+    ),
     connected: () => [
       { id: 'running', name: 'web', node: 'a' },
       { id: '', name: 'far', node: 'dead' },

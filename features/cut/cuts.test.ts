@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
+import { downHost, questionsTo } from '../../cluster/questions.test-support.ts';
 import { PolicyRepository } from '../../network/index.ts';
 import { cutNames } from '../ps/index.ts';
 import { Cuts } from './cuts.ts';
@@ -51,7 +52,7 @@ function host(): { cuts: Cuts; policy: PolicyRepository; ended: string[] } {
     policyLabels: { follow: async () => {} },
     formerNames: { update: async () => {} },
     audited: (_call, _event, change) => change(),
-    questions: { others: ['b'], ask: () => Promise.reject(new Error('down')), handle: () => {} },
+    questions: questionsTo({ b: downHost }),
     connected: () => [{ id: '', name: 'twin', node: 'b' }],
     existing: async () => [{ id: '', name: 'stopped' }],
     endConnections: (names) => ended.push(...names),
@@ -61,7 +62,7 @@ function host(): { cuts: Cuts; policy: PolicyRepository; ended: string[] } {
 
 test('a cut and its undo can be repeated, by name or ID, without a new revision', async () => {
   const { cuts, policy, ended } = host();
-  const notes = ['guest uses the network of web, and is cut off too', 'cannot check host b: down'];
+  const notes = ['guest uses the network of web, and is cut off too', 'cannot check host b: no answer'];
   for (const given of ['web', 'db0123456789'])
     assert.deepEqual(await cuts.cut(CALL, [given]), { revision: 2, names: ['web'], problems: [], notes });
   assert.deepEqual(ended, ['web', 'web']);

@@ -3,7 +3,7 @@
  * reports their states as `weir ps` has them. Only that report counts as success.
  */
 import { type api, type Call, describeError } from '../../base/core/index.ts';
-import type { Questions } from '../../cluster/index.ts';
+import { ANSWER_MS, type Questions } from '../../cluster/index.ts';
 import type { PolicyLabels } from '../../network/endpoint/index.ts';
 import type { AuditedChange, PolicyRepository } from '../../network/index.ts';
 import { BRIDGES_OFF, cutNames, type Ps } from '../ps/index.ts';
@@ -12,9 +12,8 @@ import { cutRules, storeCuts } from './rules.ts';
 import { findTarget, targetNames, type TargetSources } from './targets.ts';
 
 const QUESTION = 'complete a cut';
-/** How long a host waits for the revision with the cut, and how long for another host's answer. */
+/** How long a host waits for the revision with the cut. */
 const REVISION_MS = 2_000;
-const ANSWER_MS = 8_000;
 
 export interface CutSources extends TargetSources {
   config: { nodeName: string };
@@ -23,7 +22,7 @@ export interface CutSources extends TargetSources {
   policyLabels: Pick<PolicyLabels, 'follow'>;
   formerNames: Pick<FormerNames, 'update'>;
   audited: AuditedChange;
-  questions: Pick<Questions, 'others' | 'ask' | 'handle'>;
+  questions: Pick<Questions, 'askAll' | 'handle'>;
   /** Ends what the datapath cannot, for this host's containers with these names. */
   endConnections: (names: readonly string[]) => void;
 }
@@ -45,14 +44,10 @@ export class Cuts {
 
   /** Rejects without a change as `targetNames` and `storeCuts` do. */
   async cut(call: Pick<Call, 'audit'>, given: readonly string[]): Promise<api.CutResult> {
-    const { policy, audited, questions, config, connected } = this.#sources;
+    const { policy, audited, connected } = this.#sources;
     const names = await targetNames(this.#sources, given);
     const { revision } = await audited(call, 'policy.cut', () => storeCuts(policy, names, 'add'));
-    const reports = await Promise.all(
-      [config.nodeName, ...questions.others].map((node) => this.#completeOn(node, { names, revision })),
-    );
-    const containers = reports.flatMap((report) => report.containers);
-    const unavailable = reports.flatMap((report) => report.unavailable);
+    const { containers, unavailable } = await this.#completeEverywhere({ names, revision });
     const problemsOf = (name: string): string[] => {
       const running = containers.filter((each) => each.name === name);
       const silent = unavailable.filter(({ node }) =>
@@ -100,15 +95,21 @@ export class Cuts {
       .flatMap(leaks);
   }
 
-  async #completeOn(node: string, cut: StoredCut): Promise<Report> {
+  async #completeEverywhere(cut: StoredCut): Promise<Report> {
     const { config, questions } = this.#sources;
-    try {
-      return await (node === config.nodeName
-        ? this.#completeHere(cut)
-        : (questions.ask(node, QUESTION, cut, ANSWER_MS) as Promise<Report>));
-    } catch (error) {
-      return { containers: [], unavailable: [{ node, reason: describeError(error) }] };
-    }
+    const [own, others] = await Promise.all([
+      this.#completeHere(cut).catch((error: unknown): Report => ({
+        containers: [],
+        unavailable: [{ node: config.nodeName, reason: describeError(error) }],
+      })),
+      // A host first waits for the revision.
+      questions.askAll<Report>(QUESTION, cut, { timeout: REVISION_MS + ANSWER_MS }),
+    ]);
+    const reports = [own, ...others.answers.values()];
+    return {
+      containers: reports.flatMap(({ containers }) => containers),
+      unavailable: [...reports, others].flatMap(({ unavailable }) => unavailable),
+    };
   }
 
   async #completeHere({ names, revision }: StoredCut): Promise<Report> {

@@ -43,7 +43,6 @@ import {
 
 /** The name of the remote call that returns to whom another host's firewall opens a port. */
 export const PORT_QUESTION = 'firewall of a port';
-const ANSWER_MS = 3_000;
 
 const PROTOCOLS: Record<UsedPort['protocol'], number> = { TCP, UDP, SCTP };
 
@@ -143,7 +142,7 @@ function viewsOfPort(parts: Sources, port: UsedPort, notes: string[]): Promise<a
   const view = async (node: string): Promise<api.FirewallPort> => {
     if (node === hostFirewall.host.name) return describePort(hostFirewall)(port);
     try {
-      return { ...((await questions.ask(node, PORT_QUESTION, port, ANSWER_MS)) as api.FirewallPort), node };
+      return { ...((await questions.ask(node, PORT_QUESTION, port)) as api.FirewallPort), node };
     } catch (error) {
       notes.push(`${node} decides on ${portName(port)}, and may close it: ${describeError(error)}`);
       return { ...port, openTo: ['all'], except: [], node };

@@ -5,6 +5,7 @@ import { RESERVED } from '../../base/identity/index.ts';
 import type { SshConnection } from '../../base/kernel/index.ts';
 import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 import { HOSTS } from '../../cluster/index.ts';
+import { downHost, type OtherHost, questionsTo } from '../../cluster/questions.test-support.ts';
 import { POLICY_KEY } from '../../network/index.ts';
 import { compileHostPolicy, type Rule } from '../../policy/index.ts';
 import { entriesOf } from '../block/host.test-support.ts';
@@ -37,25 +38,15 @@ async function start(context: TestContext, rules: Rule[] = []) {
   const hostFirewall = await host.start(rules);
   const state = {
     sessions: [SESSION],
-    others: new Map<string, SshConnection[] | Error>(),
+    others: new Map<string, OtherHost>(),
     spared: [] as string[],
-  };
-  const ask = async (name: string): Promise<unknown> => {
-    const answer = state.others.get(name);
-    if (answer instanceof Error) throw answer;
-    return answer;
   };
   const lockout = new Lockout(
     {
       ...{ hostFirewall, log: silentLog, config: { masqueradePorts: MASQUERADE_PORTS } },
       datapath: { endpoints: { list: () => [...CONTAINERS, BRIDGED] } },
       labelsOf: (identity) => (identity === 300 ? ['container:app=bastion'] : ['reserved:init']),
-      questions: {
-        get others() {
-          return [...state.others.keys()];
-        },
-        ask,
-      },
+      questions: questionsTo(state.others),
       storedLists: { set: (name) => host.sets.get(name) },
       blockLists: { checkNetworks: (networks) => void (state.spared = networks.map(([cidr]) => cidr)) },
     },
@@ -101,10 +92,10 @@ test('a container of this host passes by its labels, not by its address', async 
 test('a change of the rules for hosts is checked here, against the block lists, and on the hosts that answer', async (context) => {
   const { lockout, state } = await start(context);
   await assert.rejects(lockout.checkRules([], [CUTS]), LOCKOUT);
-  state.others.set('silent', new Error('timeout')).set('two', []);
+  state.others.set('silent', downHost).set('two', () => []);
   await lockout.checkRules([], [ADMITS]);
   assert.deepEqual(state.spared, [`${CLIENT}/32`]);
-  state.others.set('three', [SESSION]);
+  state.others.set('three', () => [SESSION]);
   await assert.rejects(lockout.checkRules([], [ADMITS]), { ...LOCKOUT, message: /:22 on three$/ });
   await lockout.checkRules([ADMITS], [ADMITS, { endpointSelector: {}, ingress: [{}] }]);
 });

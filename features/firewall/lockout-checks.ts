@@ -8,7 +8,7 @@
  * call the cluster's other hosts `remote-node`, and all other machines `world`.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { type api, describeError, type Log, TCP, UserError } from '../../base/core/index.ts';
+import { type api, type Log, TCP, UserError } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import {
   lockoutError,
@@ -41,7 +41,8 @@ import type { HostFirewall } from './host-firewall.ts';
 
 /** The name of the remote call that runs `cutBy` on another host. */
 export const LOCKOUT_QUESTION = 'ssh-lockout';
-const ANSWER_MS = 3_000;
+/** Shorter than the default for questions, because each change of the hosts' rules waits for it. */
+const CHECK_MS = 3_000;
 /** The time in which a host that answers no probes must accept the connection. TCP repeats a lost SYN after a second. */
 const CONNECT_MS = 1_300;
 const HINT = 'allow this client, or add --force';
@@ -59,7 +60,7 @@ interface Sources {
     };
   };
   hostFirewall: HostFirewall;
-  questions: Pick<Questions, 'others' | 'ask'>;
+  questions: Pick<Questions, 'askAll'>;
   labelsOf: (identity: number) => string[];
   blockLists: Pick<BlockLists, 'checkNetworks'>;
   storedLists: Pick<StoredLists, 'set'>;
@@ -81,8 +82,7 @@ export class Lockout {
     if (isDeepStrictEqual(before.filter(isHostRule), rules)) return;
     refuse('the change', this.cutBy(rules));
     this.#parts.blockLists.checkNetworks(sshNetworks(this.#parts.hostFirewall.policyOf(rules)));
-    const elsewhere = await Promise.all(this.#parts.questions.others.map((host) => this.#ask(host, rules)));
-    refuse('the change', elsewhere.flat());
+    refuse('the change', await this.#cutElsewhere(rules));
   }
 
   /** Returns the SSH connections to this host that these rules would cut. Other hosts request this before a change. */
@@ -173,24 +173,16 @@ export class Lockout {
     refuse('leaving the cluster', this.#cut({ isClusterHost: () => false }));
   }
 
-  /**
-   * Requests from another host the connections that the rules would cut. If it does not answer, the result is empty: an
-   * unreachable host must not prevent policy changes.
-   */
-  async #ask(host: string, rules: readonly Rule[]): Promise<(SshConnection & { host: string })[]> {
-    try {
-      const cut = (await this.#parts.questions.ask(host, LOCKOUT_QUESTION, rules, {
-        fullMs: ANSWER_MS,
-        connectMs: CONNECT_MS,
-      })) as SshConnection[];
-      return cut.map((connection) => ({ ...connection, host }));
-    } catch (error) {
-      this.#parts.log.warn('cannot check the SSH connections of another host', {
-        host,
-        reason: describeError(error),
-      });
-      return [];
-    }
+  /** Returns the connections that the rules would cut on other hosts. One that does not answer must not prevent a change. */
+  async #cutElsewhere(rules: readonly Rule[]): Promise<(SshConnection & { host: string })[]> {
+    const { questions, log } = this.#parts;
+    const timeout = { fullMs: CHECK_MS, connectMs: CONNECT_MS };
+    const { answers, unavailable } = await questions.askAll<SshConnection[]>(LOCKOUT_QUESTION, rules, {
+      timeout,
+    });
+    for (const { node: host, reason } of unavailable)
+      log.warn('cannot check the SSH connections of another host', { host, reason });
+    return [...answers].flatMap(([host, cut]) => cut.map((connection) => ({ ...connection, host })));
   }
 
   /** Returns the connections that would be cut if `change` replaced these parts of the present state. */

@@ -25,7 +25,6 @@ import { addressKey, type Change, type FloatingTable, rangeKey } from './table.t
 
 /** The name of the remote call that runs `RangeCheck.inspect` on another host. */
 export const RANGE_QUESTION = 'floating-range';
-const ANSWER_MS = 5_000;
 
 /** A service that publishes a port now. `on` is the name of the range or the address on which it does so. */
 export interface Use {
@@ -216,13 +215,9 @@ export class FloatingCommands {
     const findings =
       host === node
         ? await check.inspect({ range, probe })
-        : ((await ask(host, RANGE_QUESTION, { range, probe }, ANSWER_MS).catch(() => noAnswer)) as
-            | Findings
-            | undefined);
-    if (findings === undefined && range.hosts.includes(host))
-      throw invalid(`--hosts: the version of weir on ${host} has no floating addresses`, 'upgrade it first');
-    if (findings?.refusal !== undefined) throw invalid(findings.refusal.message, findings.refusal.hint);
-    return findings?.canAnnounce === true;
+        : ((await ask(host, RANGE_QUESTION, { range, probe }).catch(() => noAnswer)) as Findings);
+    if (findings.refusal !== undefined) throw invalid(findings.refusal.message, findings.refusal.hint);
+    return findings.canAnnounce;
   }
 }
 

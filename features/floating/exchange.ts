@@ -8,15 +8,13 @@
 import { type Clock, describeError } from '../../base/core/index.ts';
 import type { OtherHosts, Report, Reports } from './reports.ts';
 
-/**
- * Sends a request to another host's agent. Resolves to the answer, or to undefined if its version does not know the
- * request.
- */
-export type Ask = (host: string, question: string, body: unknown, timeoutMs: number) => Promise<unknown>;
+/** Sends a question to another host's agent, and resolves to the answer. */
+export type Ask = (host: string, question: string, body: unknown, timeoutMs?: number) => Promise<unknown>;
 
 export const REPORT_QUESTION = 'floating-report';
 const REPEAT_MS = 10_000;
 const RETRY_MS = 500;
+/** Shorter than the default for questions, because no newer report goes to a host while one is on its way. */
 const TIMEOUT_MS = 2_000;
 
 export interface ExchangeOptions {
@@ -106,9 +104,7 @@ export class Exchange {
     contact.isRunning = true;
     try {
       const answer = await ask(host, REPORT_QUESTION, { host: node, report }, TIMEOUT_MS);
-      // The host's version of weir has no floating addresses.
-      if (answer === undefined) reports.forget(host);
-      else reports.receive(host, answer as Report);
+      reports.receive(host, answer as Report);
       contact.sequence = report.sequence;
       contact.failure = undefined;
     } catch (error) {

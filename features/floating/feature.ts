@@ -24,6 +24,7 @@ import { defineSubsystem, type Feature, type InputsOf, storeSubsystem } from '..
 import { isContained, Netlink } from '../../base/kernel/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
+import { ANSWER_MS } from '../../cluster/index.ts';
 import { Handover, restoreTcpTracking } from '../../network/datapath/index.ts';
 import {
   datapathSubsystem,
@@ -127,7 +128,8 @@ export const floatingSubsystem = defineSubsystem({
     const { config, supervisor, datapath, networks, health, services, questions, floatingRanges } = inputs;
     const { table, reports, netlink } = floatingRanges;
     // A host that does not answer cannot object to a range or defend an address, so it gets the full timeout.
-    const ask: Ask = (host, question, body, fullMs) => questions.askIfKnown(host, question, body, { fullMs });
+    const ask: Ask = (host, question, body, fullMs = ANSWER_MS) =>
+      questions.ask(host, question, body, { fullMs });
     const devices = new Devices({ netlink, uplinks: () => datapath.uplinks.current });
     // An agent that runs in a container, as the managed plugin does, does not run the user's program from the setting
     // `floating-hook`.

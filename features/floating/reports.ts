@@ -81,10 +81,6 @@ export class Reports {
     if (advance > 0) this.onChange.emit();
   }
 
-  forget(host: string): void {
-    if (this.#last.delete(host)) this.onChange.emit();
-  }
-
   /** Returns the time since a host has last reported, in ms. */
   ageOf(host: string): number {
     return this.#clock.now() - (this.#last.get(host)?.at ?? -Infinity);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
+import { downHost, type OtherHost, questionsTo } from '../../cluster/questions.test-support.ts';
 import { checkHosts, type HostAnswer, requireDistinct } from './admission.ts';
 import type { Registered } from './registry.ts';
 
@@ -11,15 +12,10 @@ const PEERS = sketchOf<Registered['peers']>([
   { name: 'asia', cidr: '10.223.0.0/16' },
 ]);
 
-/** Checks the host `own` and others. An error stands for a host that does not answer. */
-function check(own: HostAnswer, others: Record<string, HostAnswer | Error | undefined>): Promise<string[]> {
-  const askIfKnown = async (name: string): Promise<unknown> => {
-    if (others[name] instanceof Error) throw others[name];
-    return others[name];
-  };
-  const questions = { others: Object.keys(others), askIfKnown };
+/** Checks the host `own` and others. */
+function check(own: HostAnswer, others: Record<string, OtherHost>): Promise<string[]> {
   return checkHosts(
-    { node: 'own', questions, checkQuestion: 'check', check: async () => own },
+    { node: 'own', questions: questionsTo(others), checkQuestion: 'check', check: async () => own },
     { self: EU, peer: US },
   );
 }
@@ -44,7 +40,7 @@ test('a cluster can connect only with a name and a range that neither this one n
 });
 
 test('the check of hosts returns those that do not answer', async () => {
-  assert.deepEqual(await check({}, { a: {}, b: new Error('no answer'), c: {} }), ['b']);
+  assert.deepEqual(await check({}, { a: () => ({}), b: downHost, c: () => ({}) }), ['b']);
 });
 
 test('a problem of this host or of another one refuses the mesh, and names the host', async () => {
@@ -61,14 +57,13 @@ test('a problem of this host or of another one refuses the mesh, and names the h
     ],
     [{ noWireguard: 'wg is not installed' }, 'NO_WIREGUARD', 'wg is not installed'],
   ] as const) {
-    await assert.rejects(check(answer, { a: {} }), {
+    await assert.rejects(check(answer, { a: () => ({}) }), {
       code,
       message: new RegExp(`host own of cluster eu.*${text}`),
     });
-    await assert.rejects(check({}, { a: {}, b: answer }), {
+    await assert.rejects(check({}, { a: () => ({}), b: () => answer }), {
       code,
       message: new RegExp(`host b of cluster eu.*${text}`),
     });
   }
-  await assert.rejects(check({}, { old: undefined }), { code: 'HOST_OUTDATED', message: /^host old / });
 });

@@ -5,10 +5,8 @@
  * has its own routes and addresses, so every host of this cluster is checked, also for whether it can use WireGuard.
  */
 import { cidrsOverlap, HostError, parseCidr, UserError } from '../../base/core/index.ts';
-import { type MeshMember, meshRanges, type Questions } from '../../cluster/index.ts';
+import { ANSWER_MS, type MeshMember, meshRanges, type Questions } from '../../cluster/index.ts';
 import type { Registered } from './registry.ts';
-
-const ANSWER_MS = 5_000;
 
 /** A request to a host to check whether it can take part in a mesh with these clusters. */
 export interface HostQuery {
@@ -33,7 +31,7 @@ export interface HostAnswer {
 /** The hosts of this cluster. */
 export interface OwnHosts {
   node: string;
-  questions: Pick<Questions, 'others' | 'askIfKnown'>;
+  questions: Pick<Questions, 'askAll'>;
   /** The name of the request that runs `check` on another host. */
   checkQuestion: string;
   check(query: HostQuery): Promise<HostAnswer>;
@@ -83,33 +81,22 @@ export function requireDistinct(peer: MeshMember, self: MeshMember, peers: Regis
 }
 
 /**
- * Checks all hosts of this cluster, and returns the names of those that do not answer. Rejects with MESH_OVERLAP, MESH_NAME,
- * HOST_OUTDATED or NO_WIREGUARD.
+ * Checks all hosts of this cluster, and returns the names of those that do not answer. Rejects with MESH_OVERLAP, MESH_NAME
+ * or NO_WIREGUARD.
  */
 export async function checkHosts(hosts: OwnHosts, query: HostQuery): Promise<string[]> {
-  const { questions, checkQuestion } = hosts;
-  const { others } = questions;
-  const asked = Promise.allSettled(
-    others.map((name) => questions.askIfKnown(name, checkQuestion, query, { fullMs: ANSWER_MS })),
-  );
-  requireNoProblem(await hosts.check(query), `host ${hosts.node} of cluster ${query.self.name}`);
-  const answers = await asked;
-  return others.filter((name, at) => {
-    // The filter keeps the hosts that have not answered. A problem in an answer throws.
-    const answer = answers[at];
-    if (answer?.status !== 'fulfilled') return true;
-    requireNoProblem(answer.value as HostAnswer | undefined, `host ${name} of cluster ${query.self.name}`);
-    return false;
+  const asked = hosts.questions.askAll<HostAnswer>(hosts.checkQuestion, query, {
+    timeout: { fullMs: ANSWER_MS },
   });
+  requireNoProblem(await hosts.check(query), `host ${hosts.node} of cluster ${query.self.name}`);
+  const { answers, unavailable } = await asked;
+  for (const [node, answer] of answers)
+    requireNoProblem(answer, `host ${node} of cluster ${query.self.name}`);
+  return unavailable.map(({ node }) => node);
 }
 
-/** Throws the problem in a host's answer. The answer is undefined if the host's version does not know the request. */
-function requireNoProblem(answer: HostAnswer | undefined, host: string): void {
-  if (answer === undefined)
-    throw new UserError('HOST_OUTDATED', `${host} has a version of weir without meshes`, {
-      hint: 'upgrade weir on all hosts',
-    });
-  const { overlap, clash, noWireguard } = answer;
+/** Throws the problem in a host's answer. */
+function requireNoProblem({ overlap, clash, noWireguard }: HostAnswer, host: string): void {
   if (clash !== undefined)
     throw new UserError('MESH_NAME', `on ${host}, ${clash.message}`, { hint: clash.hint });
   if (overlap !== undefined) {

@@ -91,11 +91,10 @@ test('a peer is never replaced by another cluster with its name and range', asyn
   await refuses(eu, other, { code: 'MESH_NAME', hint: /weir mesh disconnect us` in cluster eu/ });
 });
 
-test('a host of either cluster with an overlap, an older weir or no WireGuard prevents the connection', async (context) => {
+test('a host of either cluster with an overlap or no WireGuard prevents the connection', async (context) => {
   const [eu, us] = await pair(context);
   const answers = [
     [{ overlap: { cluster: 'x', range: US, used: 'route 10.0.0.0/8' } }, 'MESH_OVERLAP'],
-    [undefined, 'HOST_OUTDATED'],
     [{ noWireguard: 'no module' }, 'NO_WIREGUARD'],
   ] as const;
   for (const site of [eu, us]) {

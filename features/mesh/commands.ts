@@ -18,7 +18,6 @@ import { decodeToken, encodeToken } from './token.ts';
 
 const LOCK_WAIT_MS = 20_000;
 const POLL_MS = 50;
-const ANSWER_MS = 2_000;
 
 /** This host's part in the mesh. */
 export interface RunningMesh {
@@ -167,7 +166,7 @@ export interface ReportSources {
   peers: readonly MeshMember[];
   /** The states on this host. */
   states: () => readonly PeerState[];
-  questions: Pick<Questions, 'others' | 'askIfKnown'>;
+  questions: Pick<Questions, 'askAll'>;
   /** The name of the request that returns `states` of another host. */
   statesQuestion: string;
 }
@@ -211,31 +210,18 @@ function mergeViews(own: api.MeshCluster, others: readonly api.MeshCluster[]): a
 /** Returns the data of `weir mesh status`, from all hosts of this cluster. `unchecked` lists those that do not answer. */
 export async function meshReport(sources: ReportSources): Promise<Omit<api.MeshStatus, 'self'>> {
   const { node, peers, questions, statesQuestion } = sources;
-  const others = peers.length === 0 ? [] : questions.others;
-  const answers = await Promise.allSettled(
-    others.map((name) => questions.askIfKnown(name, statesQuestion, {}, ANSWER_MS)),
+  const { answers, unavailable } = await questions.askAll<PeerState[]>(
+    statesQuestion,
+    {},
+    peers.length === 0 ? { hosts: [] } : {},
   );
-  const unchecked = others.filter((_, at) => answers[at]?.status === 'rejected');
+  const unchecked = unavailable.map((host) => host.node);
   const clusters = peers.map((peer) => {
     const among = (states: readonly PeerState[]): PeerState | undefined =>
       states.find(({ name }) => name === peer.name);
-    const seen = others.flatMap((host, at) => {
-      const answer = answers[at];
-      if (answer?.status !== 'fulfilled') return [];
-      return describeMember(
-        peer,
-        answer.value === undefined ? stateOnOutdatedHost(peer) : among(answer.value as PeerState[]),
-        host,
-      );
-    });
+    const seen = Array.from(answers, ([host, states]) => describeMember(peer, among(states), host));
     return mergeViews(describeMember(peer, among(sources.states()), node), seen);
   });
   const healthy = clusters.every(({ state, faults }) => state === 'connected' && faults.length === 0);
   return { healthy, clusters: clusters.toSorted((a, b) => (a.name < b.name ? -1 : 1)), unchecked };
-}
-
-/** Returns the state of a peer for a host of this cluster whose version of weir has no meshes. */
-function stateOnOutdatedHost({ name, cidr }: MeshMember): PeerState {
-  const message = `cluster ${name} is not reachable with a version of weir without meshes: upgrade it`;
-  return { name, cidr, state: 'unreachable', hosts: [], containers: 0, faults: [{ message }] };
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { downHost, questionsTo } from '../../cluster/questions.test-support.ts';
 import type { PeerState } from './peer-view.ts';
 import { meshReport } from './commands.ts';
 
@@ -12,8 +13,8 @@ const WELL: PeerState = {
   faults: [],
 };
 
-function reportWith(answer: () => PeerState[] | undefined): ReturnType<typeof meshReport> {
-  const questions = { others: ['two'], askIfKnown: async () => answer() };
+function reportWith(answer: () => PeerState[]): ReturnType<typeof meshReport> {
+  const questions = questionsTo({ two: answer });
   return meshReport({ node: 'one', peers: [US], states: () => [WELL], questions, statesQuestion: 'states' });
 }
 
@@ -24,12 +25,6 @@ test('a fault of another host makes the cluster partial, and names that host', a
   assert.deepEqual(clusters[0]?.faults, [
     { from: 'two', host: 'us1', port: 8475, protocol: 'UDP', message: 'blocked' },
   ]);
-});
-
-test('a host with an older weir is a fault', async () => {
-  const { healthy, clusters } = await reportWith(() => undefined);
-  assert.equal(healthy, false);
-  assert.match(clusters[0]?.faults[0]?.message ?? '', /upgrade/);
 });
 
 test('a host that does not answer is listed as unchecked', async () => {
@@ -44,7 +39,9 @@ test('each cluster has its own state, in the order of the names, and the mesh is
       WELL,
       { ...WELL, ...asia, containers: 7, ...ofAsia, ...change },
     ];
-    const questions = { others, askIfKnown: async (state: string) => statesWith({ state }) };
+    const questions = questionsTo(
+      Object.fromEntries(others.map((state) => [state, () => statesWith({ state })])),
+    );
     return meshReport({
       node: 'one',
       peers: [US, asia],
@@ -64,7 +61,7 @@ test('each cluster has its own state, in the order of the names, and the mesh is
 });
 
 test('without other clusters, no host is asked', async () => {
-  const questions = { others: ['two'], askIfKnown: () => Promise.reject(new Error('no answer')) };
+  const questions = questionsTo({ two: downHost });
   const report = await meshReport({
     node: 'one',
     peers: [],
@@ -77,7 +74,7 @@ test('without other clusters, no host is asked', async () => {
 
 test('clusters are listed by name, and a fault names a host of theirs only if it has one', async () => {
   const states = ['us', 'asia', 'eu'].map((name) => ({ ...WELL, name, faults: [{ message: 'it is full' }] }));
-  const questions = { others: [], askIfKnown: async () => undefined };
+  const questions = questionsTo();
   const { clusters } = await meshReport({
     node: 'one',
     peers: states,

@@ -4,6 +4,7 @@ import { type Call, Listeners, silentLog } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import type { AuditLog } from '../../base/feature/index.ts';
 import type { MeshSettings } from '../../cluster/index.ts';
+import { questionsTo } from '../../cluster/questions.test-support.ts';
 import { DeclaredRules } from '../../policy/index.ts';
 import { US } from './peer.test-support.ts';
 import { auditPeers, checkHost, commandsOptions, meshRoutes, type MeshSources } from './routes.ts';
@@ -18,7 +19,7 @@ function hostWith(change: object = {}): MeshSources {
     policyLabels: {},
     networks: { list: () => [] },
     mesh: { started: async () => undefined },
-    questions: { others: [] },
+    questions: questionsTo(),
     meshOverlap: () => undefined,
     log: silentLog,
   });

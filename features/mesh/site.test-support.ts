@@ -7,6 +7,7 @@ import type { TestContext } from 'node:test';
 import { silentLog } from '../../base/core/index.ts';
 import { MeshSettings } from '../../cluster/index.ts';
 import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
+import { questionsTo } from '../../cluster/questions.test-support.ts';
 import type { HostAnswer, HostQuery } from './admission.ts';
 import { type CommandsOptions, MeshCommands } from './commands.ts';
 import { Joining } from './joining.ts';
@@ -44,16 +45,10 @@ export async function startSite(context: TestContext, name?: string, cidr = ''):
   settings.open();
   const others: Site['others'] = new Map();
   const meshNetworks: string[] = [];
-  const questions = {
-    get others(): string[] {
-      return [...others.keys()];
-    },
-    askIfKnown: async (node: string, _: string, query: unknown) => others.get(node)?.(query as HostQuery),
-  };
   const options: CommandsOptions = {
     settings,
     registry: new Registry(store, settings),
-    hosts: { node: 'one', questions, checkQuestion: 'check', check: async () => ({}) },
+    hosts: { node: 'one', questions: questionsTo(others), checkQuestion: 'check', check: async () => ({}) },
     addresses: () => [name === undefined || name === 'eu' ? '127.0.0.1' : '127.0.0.2'],
     started: async () => undefined,
     meshNetworks: async () => meshNetworks,

@@ -5,7 +5,7 @@
  * those in its `needs` and before those in its `precedes`.
  */
 import { join } from 'node:path';
-import { ExtensionPoint, type Subsystem, UserError } from '../../base/core/index.ts';
+import { type Subsystem, UserError } from '../../base/core/index.ts';
 import {
   auditLogSubsystem,
   defineSubsystem,
@@ -14,7 +14,7 @@ import {
 } from '../../base/feature/index.ts';
 import type { Watch } from '../../base/kvstore/index.ts';
 import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
-import type { Cluster, Question } from '../../cluster/index.ts';
+import type { Cluster } from '../../cluster/index.ts';
 import { dockerPluginSubsystem, dockerSubsystem, ownNetworksSubsystem } from '../../driver/feature.ts';
 import {
   datapathSubsystem,
@@ -94,8 +94,6 @@ export interface MultiHost {
   /** The other hosts. It is undefined on a single host. */
   hosts: ClusterHosts | undefined;
   membershipHooks: MembershipHooks;
-  /** Answers another host's query for the connections that this one has seen. */
-  observer: ExtensionPoint<(query: unknown) => Promise<unknown>>;
 }
 
 /** The other hosts and their containers. Without a cluster, removes leaked state of a former one. */
@@ -141,7 +139,6 @@ export const multiHostSubsystem = defineSubsystem({
     return {
       ...traffic,
       membershipHooks: { guards: [], data: [] },
-      observer: new ExtensionPoint('observer'),
     };
   },
 });
@@ -191,14 +188,9 @@ export const peerChannelSubsystem = defineSubsystem({
     readySubsystem,
   ],
   open: (inputs): Subsystem => {
-    const { cluster, containers, hosts, questions } = inputs;
+    const { cluster, containers, hosts } = inputs;
     if (cluster === undefined || containers === undefined || hosts === undefined) return {};
-    // A request is either a named remote call (`Question`), or a query for the connections that this host has seen.
-    const observe = (query: unknown): Promise<unknown> =>
-      'question' in (query as object)
-        ? questions.reply(query as Question)
-        : Promise.resolve(inputs.observer.value?.(query));
-    return openOutageExchange({ ...inputs, cluster, containers, hosts, observe });
+    return openOutageExchange({ ...inputs, cluster, containers, hosts });
   },
 });
 

@@ -19,7 +19,7 @@ import {
   monotonicClock,
 } from '../../base/core/index.ts';
 import type { Subsystem } from '../../base/core/index.ts';
-import { PEER_CHANNEL_PORT as PORT, PeerChannel } from '../../cluster/index.ts';
+import { PEER_CHANNEL_PORT as PORT, PeerChannel, type Questions } from '../../cluster/index.ts';
 import type { ClusterContainers } from './containers/containers.ts';
 import type { SharedContainer } from './containers/shared-container.ts';
 import type { ClusterHosts } from './hosts.ts';
@@ -120,8 +120,8 @@ export class Sender {
 interface Options extends Pick<MultiHostOptions, 'cluster' | 'store' | 'supervisor'> {
   containers: ClusterContainers;
   hosts: ClusterHosts;
-  /** Answers another host's query for the connections that this one has seen. */
-  observe: (query: unknown) => Promise<unknown>;
+  /** The remote calls between agents, which use the same port. */
+  questions: Pick<Questions, 'reply'>;
 }
 
 export function openOutageExchange(options: Options): Subsystem {
@@ -145,11 +145,10 @@ export function openOutageExchange(options: Options): Subsystem {
     });
     hosts.channel = channel;
     sender ??= new Sender(channel, containers, hosts);
-    server = await channel.listen(PORT, (node, message) => {
-      // The same port carries the remote calls between agents, which have the field `observe`.
-      const { observe } = message as { observe?: unknown };
-      return observe === undefined ? receive(node, message as Message) : options.observe(observe);
-    });
+    server = await channel.listen(
+      PORT,
+      (node, message) => options.questions.reply(message as object) ?? receive(node, message as Message),
+    );
   };
   const send = async (): Promise<void> => {
     await sender?.send({ retries: true });

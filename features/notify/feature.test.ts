@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { withCommands } from '../../base/command/fake-agent.test-support.ts';
 import { type api, type Checks, silentLog, type Task, type TaskOptions } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
+import { downHost, questionsTo } from '../../cluster/questions.test-support.ts';
 import { addNotify } from './cli.ts';
 import { notifySubsystem } from './feature.ts';
 import { startReceiver, writeWebhooks } from './receiver.test-support.ts';
@@ -26,7 +27,7 @@ async function startHost(
     log: silentLog,
     supervisor: { start, failing: [], rejections: 0 },
     all: { checks },
-    questions: { others: ['h2'], handle: () => {}, ask: () => Promise.reject(new Error('no answer')) },
+    questions: questionsTo({ h2: downHost }),
   } as never);
   await subsystem.serve?.();
   const run = async (...names: string[]): Promise<void> => {

@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import {
   type api,
   backgroundTasks,
-  describeError,
   monotonicClock,
   type Subsystem,
   systemClock,
@@ -21,6 +20,7 @@ import {
   storeSubsystem,
 } from '../../base/feature/index.ts';
 import { questionsSubsystem } from '../../cluster/feature.ts';
+import { MAX_ANSWER_MS } from '../../cluster/index.ts';
 import { readySubsystem } from '../../network/feature.ts';
 import { pageSettings } from '../page/settings.ts';
 import { Deliveries, type DeliveryOptions } from './deliveries.ts';
@@ -35,8 +35,6 @@ const QUEUE_FILE = 'notifications.json';
 const HEARTBEAT_FILE = 'heartbeat';
 const HEARTBEAT_MS = 1000;
 const TEST_QUESTION = 'notify-test';
-/** The time for another host to answer, which includes the time that it gives its webhooks. */
-const ANSWER_MS = 14_000;
 const SEND_MS = 5_000;
 /** For a while after an urgent notification, the queue is checked more often, so that the next one leaves within 5 s too. */
 const ALERT_MS = 15_000;
@@ -83,18 +81,25 @@ export const notifySubsystem = defineSubsystem({
             waitMs: config.notifyWait * 1000,
             hostCount: () => questions.others.length + 1,
           });
-    const testOn = (node: string): Promise<api.NotifyTest> =>
-      questions.ask(node, TEST_QUESTION, {}, ANSWER_MS).then(
-        (answer) => answer as api.NotifyTest,
-        (error: unknown) => ({ node, webhooks: [], problems: [`cannot be asked: ${describeError(error)}`] }),
-      );
     questions.handle(TEST_QUESTION, test);
     return {
       ...sender,
       notifier: { send, withdraw, reportGap: (gap) => reportGap(gap, inputs.log, send) },
       routes: {
-        testNotify: ({ query }) =>
-          Promise.all([test(), ...(query.local ? [] : questions.others.toSorted().map(testOn))]),
+        testNotify: async ({ query }) => {
+          // A host first waits for its webhooks.
+          const options = { timeout: MAX_ANSWER_MS, ...(query.local && { hosts: [] }) };
+          const [own, { answers, unavailable }] = await Promise.all([
+            test(),
+            questions.askAll<api.NotifyTest>(TEST_QUESTION, {}, options),
+          ]);
+          const silent = unavailable.map(({ node, reason }) => ({
+            node,
+            webhooks: [],
+            problems: [`cannot be asked: ${reason}`],
+          }));
+          return [own, ...answers.values(), ...silent];
+        },
       },
     };
   },

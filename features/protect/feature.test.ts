@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { type api, Listeners, silentLog, Supervisor } from '../../base/core/index.ts';
+import { questionsTo } from '../../cluster/questions.test-support.ts';
 import { PolicyRepository } from '../../network/index.ts';
 import { expirySubsystem, protectFeature, protectSubsystem, reviewSubsystem } from './feature.ts';
 import { DB_OUT, enforcedSite, Site } from './site.test-support.ts';
@@ -97,7 +98,7 @@ async function openOn(site: Site) {
     ...{ policy, ps: { list, listHere: list }, extensions: { requestProxy: {} } },
     policyLabels: { rulesOf: () => [], requireProxyFor: nothing, use: async () => {} },
     collectSeen: async () => ({ seen: [], running: [], lookups: [], coveredSeconds: 0 }),
-    questions: { handle: nothing, others: [] },
+    questions: questionsTo(),
     endpoints: { list: () => [] },
     protection: { set: (given: object) => Object.assign(hooks, given) },
     explainer: { set: nothing },

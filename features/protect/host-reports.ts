@@ -1,13 +1,14 @@
 /** Asks all hosts for their open entries and their containers. */
-import { type api, describeError, HostError } from '../../base/core/index.ts';
-import type { Questions } from '../../cluster/index.ts';
+import { type api, HostError } from '../../base/core/index.ts';
+import type { Questions, RequestTimeout } from '../../cluster/index.ts';
 import { ownEntitiesIn, type Rule } from '../../policy/index.ts';
 import type { Outage } from './auto/outages.ts';
 import type { Member } from './protection.ts';
 import type { OpenEntry } from './review/open-entries.ts';
 
 const QUESTION = 'review';
-const ANSWER_MS = 2_000;
+/** Shorter than the default, because each change and each end of a deadline waits for it. */
+const REPORT_MS = 2_000;
 /** The format of the stored rules that this release reads. weir 0.5.0 sends none, and refuses the field `protect`. */
 export const FORMAT = 2;
 
@@ -24,7 +25,7 @@ export interface Reports extends Report {
   earlier: string[];
 }
 
-export type HostQuestions = Pick<Questions, 'others' | 'handle' | 'askIfKnown'>;
+export type HostQuestions = Pick<Questions, 'others' | 'askAll' | 'handle'>;
 
 export class HostReports {
   readonly #questions: HostQuestions;
@@ -40,30 +41,22 @@ export class HostReports {
 
   /** A host that does not answer passes `requireRelease`, so before a change, a host whose release is unknown gets the full timeout. */
   async collect(purpose: 'read' | 'change'): Promise<Reports> {
-    const [unavailable, earlier] = [[] as api.UnavailableHost[], [] as string[]];
-    const ask = async (node: string): Promise<Report | never[]> => {
-      try {
-        const timeout = purpose === 'read' || this.#upToDate.has(node) ? ANSWER_MS : { fullMs: ANSWER_MS };
-        const answer = (await this.#questions.askIfKnown(node, QUESTION, {}, timeout)) as Report | undefined;
-        if (answer?.format === FORMAT) this.#upToDate.add(node);
-        else {
-          this.#upToDate.delete(node);
-          earlier.push(node);
-        }
-        if (answer !== undefined) return answer;
-        unavailable.push({ node, reason: 'it has an older version of weir' });
-      } catch (error) {
-        unavailable.push({ node, reason: describeError(error) });
-      }
-      return [];
-    };
-    const all = (await Promise.all([this.#own(), ...this.#questions.others.map(ask)])).flat();
+    const timeout = (node: string): RequestTimeout =>
+      purpose === 'read' || this.#upToDate.has(node) ? REPORT_MS : { fullMs: REPORT_MS };
+    const [own, { answers, unavailable }] = await Promise.all([
+      this.#own(),
+      this.#questions.askAll<Report>(QUESTION, {}, { timeout }),
+    ]);
+    for (const [node, { format }] of answers)
+      if (format === FORMAT) this.#upToDate.add(node);
+      else this.#upToDate.delete(node);
+    const all = [own, ...answers.values()];
     return {
       entries: all.flatMap(({ entries }) => entries),
       members: all.flatMap(({ members }) => members),
       outages: all.flatMap(({ outages = [] }) => outages),
       unavailable,
-      earlier,
+      earlier: [...answers.keys()].filter((node) => !this.#upToDate.has(node)),
     };
   }
 }

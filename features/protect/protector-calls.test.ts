@@ -13,7 +13,6 @@ async function callsOf(site: Site, work: () => Promise<unknown>): Promise<string
 
 test('a change gives the full timeout only to a host whose release is unknown, and a review gives it to none', async () => {
   const site = new Site([]);
-  assert.deepEqual(site.calls, ['handle review']);
   const change = () => callsOf(site, () => site.protect('off'));
   site.hosts.set('two', () => Promise.reject(new Error('down')));
   assert.deepEqual(await callsOf(site, () => site.protector.review()), ['ask two briefly']);
@@ -22,7 +21,7 @@ test('a change gives the full timeout only to a host whose release is unknown, a
     [await change(), await change()],
     [['ask two with the full timeout'], ['ask two briefly']],
   );
-  site.hosts.set('two', async () => undefined);
+  site.hosts.set('two', async () => ({ entries: [], members: [] }));
   await change();
   assert.deepEqual(await change(), ['ask two with the full timeout']);
 });
@@ -59,7 +58,7 @@ test('a host with an earlier release prevents a decision and a revert', async ()
   await site.protect('enforce');
   const { rules } = site.policy;
   site.connect(DB_OUT);
-  site.hosts.set('old', async () => undefined);
+  site.hosts.set('old', async () => ({ entries: [], members: [] }));
   await assert.rejects(site.decide('deny', `denied ${DB_OUT}/tcp`), /old cannot enforce/);
   await site.protect('off');
   await assert.rejects(

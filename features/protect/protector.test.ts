@@ -136,14 +136,14 @@ test('learning ends in time, with what the others have seen, if a host does not 
 
 test('nothing is protected while a host has an earlier release', async () => {
   const site = new Site(['shop/web']);
-  site.hosts.set('old', async () => undefined);
+  site.hosts.set('old', async () => ({ entries: [], members: [] }));
   await assert.rejects(site.protect('learn'), /old cannot enforce/);
 });
 
 test('a host with an earlier release prevents only the rules that it would refuse', async () => {
   const site = await enforcedSite();
   const { rules } = site.policy;
-  site.hosts.set('old', async () => undefined);
+  site.hosts.set('old', async () => ({ entries: [], members: [] }));
   await importText(site, '[{endpointSelector: {}, egress: [{toEntities: [world]}]}]');
   await site.protect('off');
   await assert.rejects(

@@ -1,6 +1,7 @@
 /** A host without a kernel: the real policy decides on each connection, and its flow and record go to a `Protector`. */
 import assert from 'node:assert/strict';
 import { type api, DROP_POLICY_DENIED, DROP_POLICY_DENY, TCP, tryAddress } from '../../base/core/index.ts';
+import { questionsTo } from '../../cluster/questions.test-support.ts';
 import { POLICY_KEY, PolicyRepository } from '../../network/index.ts';
 import { type FlowKind, namedBy, type SeenConnection } from '../../observe/index.ts';
 import {
@@ -77,16 +78,9 @@ export class Site {
       nodeName: 'first',
       isStray: ({ destination }) => destination.ip === '172.18.0.9',
       isOfContainer: (address) => address.startsWith('10.210.'),
-      questions: {
-        get others() {
-          return [...hosts.keys()];
-        },
-        handle: (question) => void this.calls.push(`handle ${question}`),
-        askIfKnown: (node, _question, _body, timeout) => {
-          this.calls.push(`ask ${node} ${typeof timeout === 'object' ? 'with the full timeout' : 'briefly'}`);
-          return hosts.get(node)!();
-        },
-      },
+      questions: questionsTo(hosts, (node, timeout) =>
+        this.calls.push(`ask ${node} ${typeof timeout === 'object' ? 'with the full timeout' : 'briefly'}`),
+      ),
       context,
       rulesOf: (labels) => this.#declared.of(labels),
       members: () => [...this.members.values()],

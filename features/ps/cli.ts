@@ -10,7 +10,7 @@ import {
   table,
   withOutput,
 } from '../../base/command/index.ts';
-import type { api } from '../../base/core/index.ts';
+import { type api, describeUnavailable } from '../../base/core/index.ts';
 // past the index: the command must not load the whole policy
 import { commandLines, explainOverride } from '../../policy/advice/override.ts';
 
@@ -32,8 +32,8 @@ export function addPs(program: Command, context: Context): void {
     .action(async (options: Options, command: Command) => {
       const list = await context.client(command).call('listContainers');
       await show(context.io, options, list, () => listText(list, options.wide === true));
-      const hosts = list.unavailable.map(({ node, reason }) => `host ${node}: ${reason}`);
-      if (hosts.length > 0) throw new CommandError(printable(`the list is incomplete: ${hosts.join('; ')}`));
+      if (list.unavailable.length > 0)
+        throw new CommandError(printable(`the list is incomplete: ${describeUnavailable(list.unavailable)}`));
     });
 }
 

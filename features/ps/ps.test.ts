@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type api, DROP_NOT_ROUTABLE, DROP_POLICY_DENIED, isSensitivePath } from '../../base/core/index.ts';
+import { downHost, questionsTo } from '../../cluster/questions.test-support.ts';
 import type { ConnectedContainer, Privileges } from '../../driver/index.ts';
 import type { EndpointView } from '../../network/endpoint/index.ts';
 import type { Rule } from '../../policy/index.ts';
@@ -65,7 +66,7 @@ function list({
     labels,
   };
   return new Ps({
-    questions: { others: [], ask: async () => ({}), handle: () => {} },
+    questions: questionsTo(),
     docker: {
       connectedContainers: async () => [given.container, ...guests].map((each) => ({ ...WEB, ...each })),
     },
@@ -259,13 +260,11 @@ test('a port is open to the clients that both the rules and the firewall admit',
 
 test('ps adds the denials of other hosts, and names those that do not answer', async () => {
   const answer = { containers: [], unavailable: [], denials: { 'egress container\nweb': 3 } };
-  const ask = (node: string): Promise<unknown> =>
-    node === 'b' ? Promise.resolve(answer) : Promise.reject(new Error('down'));
   const { containers, unavailable } = await list({
-    sources: { questions: { others: ['b', 'c'], ask, handle: () => {} } },
+    sources: { questions: questionsTo({ b: () => answer, c: downHost }) },
   });
   assert.deepEqual([containers[0]?.ingress.denials, containers[0]?.egress.denials], [0, 5]);
-  assert.deepEqual(unavailable, [{ node: 'c', reason: 'down' }]);
+  assert.deepEqual(unavailable, [{ node: 'c', reason: 'no answer' }]);
 });
 
 test('a line of ps fits 100 columns, and keeps the end of the name and the public ports', async () => {

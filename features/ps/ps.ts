@@ -10,12 +10,10 @@ import { describeContainer, type Facts } from './describe.ts';
 import { joinWorkloads, type Workload } from './workloads.ts';
 
 const QUESTION = 'containers';
-/** The time for another host's answer. It is longer than that host waits for its Docker. */
-const ANSWER_MS = 6_000;
 const RECENT_SECONDS = 3_600;
 
 export interface PsSources {
-  questions: Pick<Questions, 'others' | 'ask' | 'handle'>;
+  questions: Pick<Questions, 'askAll' | 'handle'>;
   docker: Pick<DockerClient, 'connectedContainers'>;
   hasDocker: () => boolean;
   files: Pick<DockerFiles, 'privilegesOf'>;
@@ -43,8 +41,11 @@ export class Ps {
 
   /** Returns the running containers of all hosts. A host that does not answer is in `unavailable`. */
   async list(): Promise<api.ContainerList> {
-    const { others } = this.#sources.questions;
-    const hosts = await Promise.all([this.#answer(), ...others.toSorted().map((node) => this.#ask(node))]);
+    const [own, others] = await Promise.all([
+      this.#answer(),
+      this.#sources.questions.askAll<HostAnswer>(QUESTION, {}),
+    ]);
+    const hosts = [own, ...others.answers.values()];
     for (const { containers, ends } of hosts)
       for (const container of containers)
         for (const direction of ['ingress', 'egress'] as const) {
@@ -53,8 +54,8 @@ export class Ps {
         }
     return {
       containers: hosts.flatMap(({ containers }) => containers),
-      cuts: hosts[0].cuts,
-      unavailable: hosts.flatMap(({ unavailable }) => unavailable),
+      cuts: own.cuts,
+      unavailable: [...hosts, others].flatMap(({ unavailable }) => unavailable),
     };
   }
 
@@ -102,20 +103,6 @@ export class Ps {
       for (const key of [denialKey('egress', client), denialKey('ingress', server)])
         denials[key] = (denials[key] ?? 0) + count;
     return { ...(await this.listHere(counts)), denials };
-  }
-
-  async #ask(node: string): Promise<HostAnswer> {
-    try {
-      return (await this.#sources.questions.ask(node, QUESTION, {}, ANSWER_MS)) as HostAnswer;
-    } catch (error) {
-      return {
-        containers: [],
-        cuts: [],
-        unavailable: [{ node, reason: describeError(error) }],
-        ends: {},
-        denials: {},
-      };
-    }
   }
 }
 

@@ -9,14 +9,13 @@
  */
 import {
   type api,
-  distantTimeout,
   eachInSteps,
   filterInSteps,
   HostError,
   inTurns,
   type Steps,
 } from '../../base/core/index.ts';
-import { PEER_CHANNEL_PORT } from '../../cluster/index.ts';
+import { ANSWER_MS, OBSERVATIONS_QUESTION, PEER_CHANNEL_PORT } from '../../cluster/index.ts';
 import { findNetwork } from '../../network/service/index.ts';
 import type { Site } from '../../policy/index.ts';
 import type { Lookup } from './looked-up.ts';
@@ -26,9 +25,6 @@ import type { SuggestSources } from './sources.ts';
 import { suggestionsFor } from './suggestions.ts';
 import type { Named, SeenConnection } from '../../observe/index.ts';
 import { serviceId, shortPeer } from './peers.ts';
-
-/** Time that another host has for its answer, including the time to connect. */
-const ANSWER_MS = 5_000;
 
 export interface SuggestionQuery extends ObservationQuery {
   project?: string | undefined;
@@ -88,7 +84,7 @@ export async function collectSeen(
   tolerance?: Tolerance,
 ): Promise<Seen> {
   // Collect all networks: a server on another network is needed to confirm its clients' connections.
-  const all = await ofAllHosts(sources, { network: undefined, seconds }, tolerance);
+  const all = [...(await ofAllHosts(sources, { network: undefined, seconds }, tolerance)).values()];
   const seen = await inTurns(
     confirmed(
       all.flatMap((each) => each.seen),
@@ -107,56 +103,31 @@ export async function collectSeen(
 
 /** Returns for how long the observations of each host are complete. Rejects as `collectSuggestions`. */
 export async function collectObservedTimes(sources: SuggestSources): Promise<api.ObservedTime[]> {
-  const nodes = [sources.config.nodeName, ...otherHosts(sources)];
   const all = await ofAllHosts(sources, { network: undefined, seconds: 1, isBrief: true });
-  return all.map(({ coverage }, at) => ({ node: nodes[at]!, ...(coverage ?? { reason: 'unknown' }) }));
+  return Array.from(all, ([node, { coverage }]) => ({ node, ...(coverage ?? { reason: 'unknown' }) }));
 }
 
-function otherHosts({ cluster }: SuggestSources): string[] {
-  return cluster?.nodes.list().flatMap(({ isLocal, name }) => (isLocal ? [] : name)) ?? [];
-}
-
+/** Returns the observations of each running host. */
 async function ofAllHosts(
   sources: SuggestSources,
   query: ObservationQuery,
   tolerance?: Tolerance,
-): Promise<Observations[]> {
-  const all = await Promise.all([
-    collectObservations(sources, query),
-    ...otherHosts(sources).map((node) =>
-      requestFrom(sources, node, query, tolerance).catch(tolerance?.onMissing),
-    ),
-  ]);
-  return all.flatMap((each) => each ?? []);
-}
-
-async function requestFrom(
-  { hosts }: SuggestSources,
-  node: string,
-  observe: ObservationQuery,
-  tolerance: Tolerance | undefined,
-): Promise<Observations> {
-  const answerMs = tolerance?.answerMs ?? ANSWER_MS;
+): Promise<Map<string, Observations>> {
+  const hosts = sources.cluster?.nodes.list().flatMap(({ isLocal, name }) => (isLocal ? [] : name)) ?? [];
   // With a tolerance, rules are made without the connections of a host that does not answer.
-  const timeout = tolerance === undefined ? answerMs : { fullMs: answerMs };
-  let timer: NodeJS.Timeout | undefined;
-  try {
-    const answer = await Promise.race([
-      hosts?.channel?.request(node, PEER_CHANNEL_PORT, { observe }, timeout),
-      new Promise(
-        (resolve) => (timer = setTimeout(resolve, distantTimeout(answerMs, hosts?.roundTripTo(node)))),
-      ),
-    ]);
-    if (answer === undefined) throw new Error('no answer');
-    return answer as Observations;
-  } catch (cause) {
-    throw new HostError('CLUSTER_UNREACHABLE', `read the connections of host ${node}`, {
-      cause,
+  const timeout = tolerance && { fullMs: tolerance.answerMs ?? ANSWER_MS };
+  const [own, { answers, unavailable }] = await Promise.all([
+    collectObservations(sources, query),
+    sources.questions.askAll<Observations>(OBSERVATIONS_QUESTION, query, { hosts, timeout }),
+  ]);
+  for (const { node, reason } of unavailable) {
+    const error = new HostError('CLUSTER_UNREACHABLE', `read the connections of host ${node}: ${reason}`, {
       hint: `it needs this version of weir, and TCP port ${PEER_CHANNEL_PORT}`,
     });
-  } finally {
-    clearTimeout(timer);
+    if (tolerance === undefined) throw error;
+    tolerance.onMissing(error);
   }
+  return new Map([[sources.config.nodeName, own], ...answers]);
 }
 
 /** Returns a test for whether one of these connections has reached the server of a client's connection. */

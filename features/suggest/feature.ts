@@ -17,7 +17,8 @@ import {
 import { defineSubsystem, type Feature } from '../../base/feature/index.ts';
 import { isEndpointIdentity, RESERVED } from '../../base/identity/index.ts';
 import { CtState } from '../../bpf/index.ts';
-import { clusterSubsystem } from '../../cluster/feature.ts';
+import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
+import { OBSERVATIONS_QUESTION } from '../../cluster/index.ts';
 import { DOCKER_DNS } from '../../network/datapath/index.ts';
 import { datapathSubsystem, networksSubsystem, runtimeSubsystem } from '../../network/feature.ts';
 import { historySubsystem, monitorSubsystem } from '../../observe/feature.ts';
@@ -26,7 +27,6 @@ import { decideHost, parseFirewallRule } from '../../policy/index.ts';
 import { hostFirewallSubsystem, hostFlowsSubsystem } from '../firewall/feature.ts';
 import { dnsSubsystem, learnedNamesSubsystem } from '../names/feature.ts';
 import { serversAt } from '../names/index.ts';
-import { multiHostSubsystem } from '../multi-host/feature.ts';
 import { psSubsystem } from '../ps/feature.ts';
 import { collectObservedTimes, collectSeen, collectSuggestions, type Tolerance } from './all-hosts.ts';
 import { endNameSources, namesNow } from './end-names.ts';
@@ -140,7 +140,7 @@ export const suggestionsSubsystem = defineSubsystem({
     datapathSubsystem,
     monitorSubsystem,
     historySubsystem,
-    multiHostSubsystem,
+    questionsSubsystem,
     learnedNamesSubsystem,
     hostFirewallSubsystem,
     hostFlowsSubsystem,
@@ -158,7 +158,9 @@ export const suggestionsSubsystem = defineSubsystem({
       withNames: () => namesNow(inputs),
       listOpen: () => openConnections(inputs),
     });
-    inputs.observer.set((query) => collectObservations(inputs, query as ObservationQuery));
+    inputs.questions.handle(OBSERVATIONS_QUESTION, (query: ObservationQuery) =>
+      collectObservations(inputs, query),
+    );
     const listContainers = async (): Promise<api.ListedContainer[]> => (await inputs.ps.list()).containers;
     const routes: Routes = {
       suggestPolicy: async ({ query: { network, project, seconds, exact }, response }) =>

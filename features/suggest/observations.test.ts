@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { setImmediate } from 'node:timers/promises';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { EventType, PolicyDirection, type PolicyKey } from '../../bpf/index.ts';
+import { questionsTo } from '../../cluster/questions.test-support.ts';
 import type { Connection, Endpoint } from '../../network/datapath/index.ts';
 import { ConnectionLog } from '../../observe/index.ts';
 import { sampleEvent, sampleRequest } from '../../observe/sample.test-support.ts';
@@ -52,6 +52,8 @@ function open(kind: RequestKind, side: typeof ON_SERVER | typeof ON_CLIENT, live
     connections,
     history,
     learnedNames: { all: () => [] },
+    config: { nodeName: 'a' },
+    questions: questionsTo(),
   });
   const connect = (destinationPort: number): void => {
     for (const direction of [EGRESS, INGRESS]) connections.add({ ...FLOW, direction, destinationPort });
@@ -78,19 +80,14 @@ test('an open connection is left out if it has rules on requests, but not for a 
   assert.deepEqual(await open('tls', ON_CLIENT, live).items(), ['srv:80', 'guest:80']);
 });
 
-test('fails after 5 seconds if a host does not answer', async (t) => {
-  t.mock.timers.enable({ apis: ['setTimeout'] });
-  const others = sketchOf<SuggestSources>({
+test('fails if a running host does not answer', async () => {
+  const others = sketchOf<Pick<SuggestSources, 'cluster'>>({
     cluster: { nodes: { list: () => [{ name: 'b', isLocal: false }] } },
-    hosts: { roundTripTo: () => 0, channel: { request: () => new Promise(() => {}) } },
   });
-  let code: unknown;
-  collectSuggestions({ ...open('http', ON_SERVER).sources, ...others }, QUERY).catch(
-    (error: { code: string }) => (code = error.code),
-  );
-  t.mock.timers.tick(5_000);
-  await setImmediate();
-  assert.equal(code, 'CLUSTER_UNREACHABLE');
+  await assert.rejects(collectSuggestions({ ...open('http', ON_SERVER).sources, ...others }, QUERY), {
+    code: 'CLUSTER_UNREACHABLE',
+    message: 'read the connections of host b: no answer',
+  });
 });
 
 test('a suggestion has the connections whose events had not been read when it was asked for', async () => {

@@ -5,13 +5,12 @@
  * host's firewall (`HostSources`).
  */
 import type { api } from '../../base/core/index.ts';
-import type { Cluster } from '../../cluster/index.ts';
+import type { Cluster, Questions } from '../../cluster/index.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import type { Networks } from '../../network/endpoint/index.ts';
 import type { ClientRecorder, HostFirewall } from '../firewall/index.ts';
 import type { LearnedNames } from '../names/index.ts';
 import type { ConnectionLog, History } from '../../observe/index.ts';
-import type { ClusterHosts } from '../multi-host/index.ts';
 import type { LookedUp } from './looked-up.ts';
 
 export interface NameSources {
@@ -33,8 +32,7 @@ export interface SuggestSources extends ObservationSources {
   networks: Pick<Networks, 'list'>;
   /** The cluster; undefined on a single host. */
   cluster: Pick<Cluster, 'nodes'> | undefined;
-  /** The channel to the other hosts; undefined on a single host. */
-  hosts: Pick<ClusterHosts, 'channel' | 'roundTripTo'> | undefined;
+  questions: Pick<Questions, 'askAll'>;
 }
 
 export interface HostSources extends NameSources {

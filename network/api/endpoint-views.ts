@@ -2,14 +2,13 @@
  * Converts endpoints to the format of the API, for `weir endpoint` and `weir policy trace`. Each agent has the details
  * of only its own endpoints, so for `weir endpoint list --all-hosts` it asks the agents of the other hosts for theirs.
  */
-import { type api, describeError } from '../../base/core/index.ts';
+import type { api } from '../../base/core/index.ts';
 import type { Questions } from '../../cluster/index.ts';
 import type { Datapath } from '../datapath/index.ts';
 import { DOCKER_RUNTIME, type Endpoints, type Networks } from '../endpoint/index.ts';
 
 /** The name of the request with which an agent gets the endpoints of another host of the cluster. */
 export const ENDPOINTS_QUESTION = 'endpoints';
-const ANSWER_MS = 5_000;
 
 /** A host's response to ENDPOINTS_QUESTION. */
 export interface HostEndpoints {
@@ -26,7 +25,7 @@ export interface EndpointSources {
   datapath: Pick<Datapath, 'enforcement' | 'audit'>;
   policy: { readonly revision: number };
   labelsOf: (identity: number) => string[];
-  questions: Pick<Questions, 'others' | 'ask'>;
+  questions: Pick<Questions, 'others' | 'ask' | 'askAll'>;
 }
 
 export function endpointViews({ endpoints, datapath, policy, labelsOf }: EndpointSources): api.Endpoint[] {
@@ -63,29 +62,10 @@ export function hostEndpoints(sources: EndpointSources): HostEndpoints {
   };
 }
 
-/** Queries all other hosts in parallel. Returns those that have answered, sorted by name, and those that have not. */
-export async function askForEndpoints({ questions }: Pick<EndpointSources, 'questions'>): Promise<{
-  hosts: HostEndpoints[];
-  unavailable: api.UnavailableHost[];
-}> {
-  const answers = await Promise.all(
-    questions.others.toSorted().map((node) =>
-      questions.ask(node, ENDPOINTS_QUESTION, {}, ANSWER_MS).then(
-        (answer) => ({ ...(answer as HostEndpoints), node }),
-        (error: unknown) => ({ node, reason: describeError(error) }),
-      ),
-    ),
-  );
-  return {
-    hosts: answers.filter((answer) => 'endpoints' in answer),
-    unavailable: answers.filter((answer) => 'reason' in answer),
-  };
-}
-
 /** Returns the endpoints of this host, then those of the others. */
 export async function clusterEndpoints(sources: EndpointSources): Promise<api.ClusterEndpoints> {
-  const { hosts, unavailable } = await askForEndpoints(sources);
-  const endpoints = [hostEndpoints(sources), ...hosts].flatMap(({ node, endpoints: own }) =>
+  const { answers, unavailable } = await sources.questions.askAll<HostEndpoints>(ENDPOINTS_QUESTION, {});
+  const endpoints = [hostEndpoints(sources), ...answers.values()].flatMap(({ node, endpoints: own }) =>
     own.map((endpoint) => ({ runtime: DOCKER_RUNTIME, ...endpoint, node })),
   );
   return { endpoints, unavailable };

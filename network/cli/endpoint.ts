@@ -15,7 +15,7 @@ import {
   usage,
   withOutput,
 } from '../../base/command/index.ts';
-import type { api } from '../../base/core/index.ts';
+import { type api, describeUnavailable } from '../../base/core/index.ts';
 import { parseOptions } from './options.ts';
 
 interface Options extends OutputOptions {
@@ -86,8 +86,7 @@ async function listCluster(context: Context, options: Options, command: Command)
   const rows = endpoints.map((endpoint) => [...row(endpoint), endpoint.node ?? '']);
   await show(context.io, options, endpoints, () => table(headers, rows));
   if (unavailable.length === 0) return;
-  const hosts = unavailable.map(({ node, reason }) => `host ${node}: ${reason}`);
-  throw new CommandError(printable(`the list is incomplete: cannot ask ${hosts.join('; ')}`));
+  throw new CommandError(printable(`the list is incomplete: cannot ask ${describeUnavailable(unavailable)}`));
 }
 
 function addList(group: Command, context: Context): void {

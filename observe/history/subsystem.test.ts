@@ -5,6 +5,7 @@ import { Socket } from 'node:net';
 import { dirname } from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { type api, Listeners, silentLog, type TaskOptions } from '../../base/core/index.ts';
+import { downHost, questionsTo } from '../../cluster/questions.test-support.ts';
 import { packetKind } from '../flow.ts';
 import { type FlowKind, type Occurrence, occurrenceAt } from '../occurrence.ts';
 import { sampleEvent, sampleNames } from '../sample.test-support.ts';
@@ -42,7 +43,6 @@ function newHost(t: TestContext): Host {
 async function open(t: TestContext, host = newHost(t)) {
   const { state, datapath, traffic } = fakeDatapath();
   const tasks = new Map<string, TaskOptions>();
-  const answerers = new Map<string, (body: unknown) => unknown>();
   const [onFlow, onBatch, onVerdictsNeeded] = [
     new Listeners<[FlowKind, Occurrence]>(),
     new Listeners(),
@@ -67,12 +67,7 @@ async function open(t: TestContext, host = newHost(t)) {
     monitor: { names: sampleNames, onBatch, onVerdictsNeeded },
     cluster: { nodes: { list: () => nodes } },
     flowLog: { onFlow },
-    questions: {
-      others: ['two', 'three'],
-      handle: (name: string, answer: (body: unknown) => unknown) => answerers.set(name, answer),
-      ask: async (node: string, name: string, body: unknown) =>
-        node === 'two' ? answerers.get(name)!(body) : Promise.reject(new Error('no answer')),
-    },
+    questions: questionsTo({ two: 'same', three: downHost }),
     supervisor: {
       start: (task: TaskOptions) => (
         tasks.set(task.name, task),

@@ -9,7 +9,6 @@ import { join } from 'node:path';
 import {
   type api,
   backgroundTasks,
-  describeError,
   inTurns,
   JsonList,
   respondInTurns,
@@ -19,7 +18,7 @@ import { defineSubsystem, type HostConfig } from '../../base/feature/index.ts';
 import { labelledCluster } from '../../base/identity/index.ts';
 import { reusingMemory } from '../../base/kernel/index.ts';
 import { clusterSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
-import type { Questions } from '../../cluster/index.ts';
+import { MAX_ANSWER_MS, type Questions } from '../../cluster/index.ts';
 import type { Datapath, TrafficCount } from '../../network/datapath/index.ts';
 import { datapathSubsystem, enforcementSubsystem, trafficSubsystem } from '../../network/feature.ts';
 import { monitorSubsystem } from '../monitor/subsystem.ts';
@@ -32,8 +31,6 @@ import { mergeEdges } from './merge-edges.ts';
 
 const HISTORY_QUESTION = 'history';
 const ACTIVITY_QUESTION = 'activity';
-/** How long a query waits for another host. */
-const ANSWER_MS = 10_000;
 const MEGABYTE = 1_000_000;
 /** The interval at which traffic is collected. Stopped containers keep their names a little longer than this. */
 const COLLECT_MS = 2_000;
@@ -139,24 +136,22 @@ function hostActivity(history: History, { name, seconds }: ActivityQuery): Promi
 }
 
 /** Returns the answers of all hosts to a question, and the time that each covers. `own` is this host's answer. */
-async function askAllHosts<T extends HostHistory>(
+async function collectHistories<T extends HostHistory>(
   { questions, config }: Sources,
   question: string,
   body: unknown,
   own: Promise<T>,
 ): Promise<Pick<api.History, 'hosts' | 'unavailable'> & { answers: T[] }> {
-  const others = questions.others.toSorted().map((node) =>
-    questions.ask(node, question, body, ANSWER_MS).then(
-      (answer) => ({ node, found: answer as T }),
-      (error: unknown) => ({ node, reason: describeError(error) }),
-    ),
-  );
-  const all = await Promise.all([own.then((found) => ({ node: config.nodeName, found })), ...others]);
-  const hosts = all.filter((answer) => 'found' in answer);
+  // A host may have to read the files of many days.
+  const [here, { answers, unavailable }] = await Promise.all([
+    own,
+    questions.askAll<T>(question, body, { timeout: MAX_ANSWER_MS }),
+  ]);
+  const all = new Map([[config.nodeName, here], ...answers]);
   return {
-    answers: hosts.map(({ found }) => found),
-    hosts: hosts.map(({ node, found }) => ({ node, ...found.coverage })),
-    unavailable: all.filter((answer) => 'reason' in answer),
+    answers: [...all.values()],
+    hosts: Array.from(all, ([node, { coverage }]) => ({ node, ...coverage })),
+    unavailable,
   };
 }
 
@@ -166,7 +161,7 @@ type Encoded<T> = Omit<T, 'edges'> & { edges: JsonList<api.Edge> };
 /** Joins the histories of all hosts. */
 async function clusterHistory(parts: Sources, seconds: number): Promise<Encoded<api.History>> {
   const own = hostHistory(parts.history, seconds);
-  const { answers, ...hosts } = await askAllHosts(parts, HISTORY_QUESTION, seconds, own);
+  const { answers, ...hosts } = await collectHistories(parts, HISTORY_QUESTION, seconds, own);
   const edges = new JsonList<api.Edge>();
   await inTurns(mergeEdges(answers, containerNames(parts), (edge) => edges.push(edge)));
   return { edges, ...hosts };
@@ -175,7 +170,7 @@ async function clusterHistory(parts: Sources, seconds: number): Promise<Encoded<
 /** Joins what all hosts have about one service or container. */
 async function clusterActivity(parts: Sources, query: ActivityQuery): Promise<Encoded<api.Activity>> {
   const [now, own] = [Date.now(), hostActivity(parts.history, query)];
-  const { answers, ...hosts } = await askAllHosts(parts, ACTIVITY_QUESTION, query, own);
+  const { answers, ...hosts } = await collectHistories(parts, ACTIVITY_QUESTION, query, own);
   const edges = new JsonList<api.Edge>();
   const options = { ...query, running: containerNames(parts), now };
   const chart = await inTurns(mergeActivity(answers, options, (edge) => edges.push(edge)));

@@ -31,7 +31,12 @@ class Hosts {
       if (handler === undefined) throw new Error('no answer');
       return JSON.parse(JSON.stringify(await handler(JSON.parse(JSON.stringify(body)) as never)));
     };
-    const questions = { others: this.#names.filter((name) => name !== node), handle: own.set.bind(own), ask };
+    const questions = {
+      others: this.#names.filter((name) => name !== node),
+      handle: own.set.bind(own),
+      ask,
+      roundTripTo: () => 0,
+    };
     const older: OlderDenials = async (_time, count, matches) =>
       denials
         .map((ms) => sampleFlow({ node, time: timeAt(ms) }))

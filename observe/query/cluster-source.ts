@@ -6,15 +6,17 @@
  * agent, and registers the handlers for the requests that other agents send.
  */
 import { once } from 'node:events';
-import { type api, distantTimeout, NO_ANSWER } from '../../base/core/index.ts';
+import { type api, describeError, distantTimeout, NO_ANSWER } from '../../base/core/index.ts';
+import type { Questions } from '../../cluster/index.ts';
 import type { FlowLog } from '../flows/flow-log.ts';
-import { type HostReader, failureReason } from './cursor.ts';
+import type { HostReader } from './cursor.ts';
 import { compileFlowQuery } from './filter.ts';
 import { mergeHosts } from './merge.ts';
 import { FlowPages, type OlderDenials, type Page, type PageRequest } from './pages.ts';
 import type { FlowSource } from '../flow-source.ts';
 
-const ANSWER_MS = 2_000;
+/** Shorter than the default for questions, because the merge by time holds back the flows of all hosts for that long. */
+const PAGE_MS = 2_000;
 const LOCAL_POLL_MS = 50;
 const REMOTE_POLL_MS = 250;
 /** The most concurrent requests to one host. A host that hangs delays only the requests to itself. */
@@ -28,12 +30,7 @@ export interface ClusterFlowsOptions {
   node: string;
   version: string;
   addressOf: (node: string) => string | undefined;
-  questions: {
-    readonly others: string[];
-    handle(question: string, handler: (body: never) => unknown): void;
-    roundTripTo?(node: string): number;
-    ask(node: string, question: string, body: unknown, timeoutMs: number): Promise<unknown>;
-  };
+  questions: Pick<Questions, 'others' | 'handle' | 'roundTripTo' | 'ask'>;
 }
 
 export class ClusterFlows implements FlowSource {
@@ -47,7 +44,7 @@ export class ClusterFlows implements FlowSource {
     this.#pages = new FlowPages(options.log, options.older);
     options.questions.handle('flow-host', () => this.#state());
     options.questions.handle('flows', (request: PageRequest) =>
-      this.#pages.read(request, compileFlowQuery(request.query), AbortSignal.timeout(ANSWER_MS)),
+      this.#pages.read(request, compileFlowQuery(request.query), AbortSignal.timeout(PAGE_MS)),
     );
   }
 
@@ -71,7 +68,7 @@ export class ClusterFlows implements FlowSource {
       try {
         return { ...(await this.#ask<api.FlowHost>(node, 'flow-host', {})), node, local: false };
       } catch (error) {
-        return { node, local: false, state: 'unavailable', reason: failureReason(error), ...NO_FLOWS };
+        return { node, local: false, state: 'unavailable', reason: describeError(error), ...NO_FLOWS };
       }
     });
     return [this.#state(), ...(await Promise.all(others))].map((host) => {
@@ -101,10 +98,10 @@ export class ClusterFlows implements FlowSource {
     const late = new AbortController();
     const timer = setTimeout(
       () => late.abort(),
-      distantTimeout(ANSWER_MS, this.#options.questions.roundTripTo?.(node)),
+      distantTimeout(PAGE_MS, this.#options.questions.roundTripTo(node)),
     );
     const silence = once(late.signal, 'abort').then(() => Promise.reject(new Error(NO_ANSWER)));
-    const ask = (): Promise<unknown> => this.#options.questions.ask(node, question, body, ANSWER_MS);
+    const ask = (): Promise<unknown> => this.#options.questions.ask(node, question, body, PAGE_MS);
     const answer = this.#askWhenFree(node, ask, late.signal) as Promise<T>;
     return Promise.race([answer, silence]).finally(() => clearTimeout(timer));
   }

@@ -6,7 +6,7 @@
  * answering, and when events were lost. In this file, "history" means the flows that the host had already recorded when
  * the query began, as opposed to live ones.
  */
-import type { api } from '../../base/core/index.ts';
+import { type api, describeError } from '../../base/core/index.ts';
 import { flowTime } from './filter.ts';
 import type { Page, PageRequest, Position } from './pages.ts';
 
@@ -17,10 +17,6 @@ export interface HostReader {
   /** Pause between two reads of a host that has nothing new. */
   pollMs: number;
   read: (request: PageRequest) => Promise<Page>;
-}
-
-export function failureReason(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 export class Cursor {
@@ -90,7 +86,7 @@ export class Cursor {
         type: 'host',
         node: this.node,
         state: 'unavailable',
-        reason: failureReason(error),
+        reason: describeError(error),
       });
     this.#hasFailed = true;
     // If the host answers only later, `last` no longer applies: all flows since the query began are new.

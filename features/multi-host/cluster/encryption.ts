@@ -17,7 +17,7 @@ import {
   type Supervisor,
   type TaskOptions,
 } from '../../../base/core/index.ts';
-import type { Cluster, Questions } from '../../../cluster/index.ts';
+import { ANSWER_MS, type Cluster, type Questions } from '../../../cluster/index.ts';
 import {
   type Datapath,
   type HostEncryption,
@@ -35,7 +35,7 @@ import { requireCluster } from './cluster-view.ts';
 
 /** The name of the remote call with which a host checks that another one can use WireGuard. */
 const QUESTION = 'wireguard';
-const ANSWER_MS = 10_000;
+const NEW_HOST_MS = 10_000;
 const POLL_MS = 100;
 const MAX_REASONS = 3;
 /** The intervals of the task that lowers the MTU of containers: while this host encrypts, and while it does not. */
@@ -115,21 +115,21 @@ async function changeEncryption(parts: Sources, command: EncryptionCommand): Pro
  */
 async function waitForNewHosts({ hosts }: Sources): Promise<void> {
   const isMissing = (): boolean => [...hosts!.peers.values()].some(({ publicKey }) => publicKey === '');
-  for (let waited = 0; waited < ANSWER_MS && isMissing(); waited += POLL_MS) await sleep(POLL_MS);
+  for (let waited = 0; waited < NEW_HOST_MS && isMissing(); waited += POLL_MS) await sleep(POLL_MS);
 }
 
 /** Rejects with HostError NO_WIREGUARD unless every host answers that it can use WireGuard. */
 async function requireAllHosts(parts: Sources): Promise<void> {
   const { encryption, questions, config } = parts;
   await waitForNewHosts(parts);
-  const names = [config.nodeName, ...questions.others];
-  const answers = await Promise.allSettled([
-    canEncrypt(encryption!),
-    ...questions.others.map((name) => questions.ask(name, QUESTION, {}, { fullMs: ANSWER_MS })),
+  const [own, { unavailable }] = await Promise.all([
+    canEncrypt(encryption!).then(
+      () => [],
+      (error: Error) => [{ node: config.nodeName, reason: error.message }],
+    ),
+    questions.askAll(QUESTION, {}, { timeout: { fullMs: ANSWER_MS } }),
   ]);
-  const reasons = answers.flatMap((answer, index) =>
-    answer.status === 'rejected' ? `${names[index]}: ${(answer.reason as Error).message}` : [],
-  );
+  const reasons = [...own, ...unavailable].map(({ node, reason }) => `${node}: ${reason}`);
   if (reasons.length > 0)
     throw new HostError('NO_WIREGUARD', `encryption stays off, because of ${summarize(reasons)}`, {
       hint: 'all hosts must run, with this version of weir and with WireGuard',

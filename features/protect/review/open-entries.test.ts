@@ -82,15 +82,14 @@ test('a decision of one host hides the entry that another host still reports', a
   assert.deepEqual(await site.open(), []);
 });
 
-test('the review names the hosts that do not answer or are too old, and the old ones prevent a decision', async () => {
+test('the review names the hosts that do not answer, and those of 0.5.0 prevent a decision', async () => {
   const site = await enforcedSite();
   site.connect(DB_WEB);
-  site.hosts.set('old', async () => undefined).set('down', () => Promise.reject(new Error('timeout')));
+  site.hosts
+    .set('old', async () => ({ entries: [], members: [] }))
+    .set('down', () => Promise.reject(new Error('timeout')));
   const { unavailable } = await site.protector.review();
-  assert.deepEqual(unavailable.map(({ node, reason }) => `${node}: ${reason}`).toSorted(), [
-    'down: timeout',
-    'old: it has an older version of weir',
-  ]);
+  assert.deepEqual(unavailable, [{ node: 'down', reason: 'timeout' }]);
   await assert.rejects(site.decide('allow', `denied ${DB_WEB}/tcp`), { code: 'CLUSTER_UNREACHABLE' });
 });
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { questionsTo } from '../../../cluster/questions.test-support.ts';
 import { namedBy } from '../../../observe/index.ts';
 import { serviceId } from '../../suggest/index.ts';
 import { protectionText } from '../cli/text.ts';
@@ -19,11 +20,7 @@ async function enforced(...added: string[]) {
   const listAfter = async (days: number) => {
     const uses = new RuleUses({
       file: { load: async () => stored, save: async (state) => void (stored = state) },
-      questions: {
-        others: [...site.hosts.keys()],
-        handle: () => {},
-        askIfKnown: (node) => site.hosts.get(node)!(),
-      },
+      questions: questionsTo(site.hosts),
       lines: () => site.protector.view().protection.lines,
       observe: async () => ({ seen: site.seen.splice(0), lookups: site.lookups, running: [] }),
       outages: () => site.outages,

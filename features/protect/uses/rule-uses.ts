@@ -14,7 +14,6 @@ import { findUses, useKey } from './matching.ts';
 const UNUSED_DAYS = 90;
 const UNUSED_MS = UNUSED_DAYS * 86_400_000;
 const QUESTION = 'rule-uses';
-const ANSWER_MS = 2_000;
 /** The page asks every few seconds, so an update is reused for this many times as long as it took. */
 const REUSE_TIMES = 20;
 
@@ -59,24 +58,24 @@ export class RuleUses {
   /** Adds the uses on all hosts. No rule counts as unused while a host does not answer. */
   async annotate(rules: readonly api.ProtectedRule[]): Promise<api.ProtectedRule[]> {
     if (rules.length === 0) return [];
-    const { questions } = this.#sources;
-    const ask = (node: string): Promise<Answer | undefined> =>
-      questions.askIfKnown(node, QUESTION, {}, ANSWER_MS).catch(() => undefined) as Promise<
-        Answer | undefined
-      >;
-    const answers = await Promise.all([this.#answer(), ...questions.others.map(ask)]);
+    const [own, others] = await Promise.all([
+      this.#answer(),
+      this.#sources.questions.askAll<Answer>(QUESTION, {}),
+    ]);
+    const answers = [own, ...others.answers.values()];
     const byKey = Map.groupBy(
-      answers.flatMap((answer) => answer?.uses ?? []),
+      answers.flatMap((answer) => answer.uses),
       ([key]) => key,
     );
-    const outages = answers.flatMap((answer) => answer?.outages ?? []);
+    const outages = answers.flatMap((answer) => answer.outages);
     const all = rules.map((rule): api.ProtectedRule => {
       const uses = rule.action === 'allow' ? byKey.get(useKey(rule)) : undefined;
       if (uses === undefined) return rule;
       const lastUsed = Math.max(...uses.map((use) => use[2]));
       const idleSince = Math.max(lastUsed, Math.min(...uses.map((use) => use[1])));
       const isUnused =
-        answers.every(Boolean) && afterWatching(idleSince, UNUSED_MS, outages) <= this.#sources.now();
+        others.unavailable.length === 0 &&
+        afterWatching(idleSince, UNUSED_MS, outages) <= this.#sources.now();
       return {
         ...rule,
         ...(lastUsed > 0 && { lastUsed: timeText(lastUsed) }),

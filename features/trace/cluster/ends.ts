@@ -4,10 +4,10 @@
  * or an address. An "end" is one container that it matches. For example, the party `role=web` has three ends if three
  * containers have that label.
  */
-import { type api, HostError, parseCidr, UserError } from '../../../base/core/index.ts';
+import { type api, describeUnavailable, HostError, parseCidr, UserError } from '../../../base/core/index.ts';
 import { labelledCluster, isEndpointIdentity } from '../../../base/identity/index.ts';
 import { selectEndpoints } from '../../../network/endpoint/index.ts';
-import { askForEndpoints, hostEndpoints, type HostEndpoints } from '../../../network/index.ts';
+import { ENDPOINTS_QUESTION, hostEndpoints, type HostEndpoints } from '../../../network/index.ts';
 import type { TraceSources } from '../sources.ts';
 
 /** A container at one end of a trace, with those of its endpoints that the request selects. */
@@ -18,8 +18,7 @@ export interface End {
 
 /** Returns the error for a trace that has no verdict because these hosts do not answer. */
 export function cannotAsk(hosts: readonly api.UnavailableHost[]): HostError {
-  const reasons = hosts.map(({ node, reason }) => `host ${node}: ${reason}`);
-  return new HostError('CLUSTER_UNREACHABLE', `trace: no verdict, cannot ask ${reasons.join('; ')}`, {
+  return new HostError('CLUSTER_UNREACHABLE', `trace: no verdict, cannot ask ${describeUnavailable(hosts)}`, {
     hint: 'check `weir status` there',
   });
 }
@@ -85,9 +84,12 @@ export class EndFinder {
 
   async #askOthers(): Promise<HostEndpoints[]> {
     if (this.#others !== undefined) return this.#others;
-    const { hosts, unavailable } = await askForEndpoints(this.#sources);
+    const { answers, unavailable } = await this.#sources.questions.askAll<HostEndpoints>(
+      ENDPOINTS_QUESTION,
+      {},
+    );
     this.unavailable = unavailable;
-    this.#others = [...hosts, ...unavailable.map(({ node }) => lastKnown(this.#sources, node))];
+    this.#others = [...answers.values(), ...unavailable.map(({ node }) => lastKnown(this.#sources, node))];
     return this.#others;
   }
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
+import { questionsTo } from '../../../cluster/questions.test-support.ts';
 import type { TraceSources } from '../sources.ts';
 import { withNamedContainers } from './named-containers.ts';
 
@@ -14,7 +15,7 @@ const remote = {
 };
 const sources = sketchOf<TraceSources>({
   config: { nodeName: 'a' },
-  questions: { others: [] },
+  questions: questionsTo(),
   networks: { list: () => [] },
   endpoints: {
     list: () => [],

@@ -23,7 +23,6 @@ import { withBackend } from './service.ts';
 
 /** The name under which a host answers the trace queries of other hosts. */
 export const TRACE_QUESTION = 'trace';
-const ANSWER_MS = 10_000;
 /** Labels of an identity that contain rules. */
 const RULE_LABEL = /^(container:weir\.|weir:image-|weir:guest-)(in|e)gress=/;
 const MAX_PAIRS = 1_000;
@@ -80,7 +79,7 @@ export async function askHost(
   question: string,
   query: HostQuery,
 ): Promise<Trace> {
-  const answer = (await sources.questions.ask(node, question, query, ANSWER_MS).catch((error: unknown) => {
+  const answer = (await sources.questions.ask(node, question, query).catch((error: unknown) => {
     throw cannotAsk([{ node, reason: describeError(error) }]);
   })) as TraceAnswer;
   if ('result' in answer) return answer.result;

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { api } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
+import { questionsTo } from '../../../cluster/questions.test-support.ts';
 import { compile, DeclaredRules, parsePolicy } from '../../../policy/index.ts';
 import { PolicyComparison, WORLD } from '../preview/verdict-change.ts';
 import type { MeshTraceSources } from '../sources.ts';
@@ -69,7 +70,7 @@ function host({ labels = {}, rules = '[]', on = ['0.0.0.0', '::'] }: Setup): Mes
         privateNamesOf: () => ({ links: [], hosts: [{ name: 'Git.example', address: 'host-gateway' }] }),
       },
     },
-    questions: { others: [] },
+    questions: questionsTo(),
     requests: { limits: () => ({}) },
     mesh: {},
     labelsOf: (id) => views[id - 300]?.labels ?? ['reserved:host'],
