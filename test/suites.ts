@@ -122,7 +122,7 @@ const API: Omit<Suite, 'part'>[] = [
     concerns: 'cli features/help',
   },
   { name: 'setup', folder: 'test/api', files: 'setup', concerns: 'scripts' },
-  { name: 'other interfaces', folder: 'test/api', files: '*', concerns: 'base/kvstore features/secrets' },
+  { name: 'other interfaces', folder: 'test/api', files: '*', concerns: 'base/kvstore features' },
   {
     name: 'stored formats',
     folder: 'test/formats',

@@ -9,7 +9,7 @@
  * ends either complete or undone, also after a kill or a power cut. Every line that weir writes into a user's file has a
  * comment by which it can be removed.
  *
- * This file exports what `weir policy suggest --override` shares with the command.
+ * This file exports what `weir policy suggest --override` and `weir policy validate` share with the command.
  */
 export {
   isCreatedByWeir,
@@ -27,6 +27,12 @@ export {
 export { upCommand } from './compose/commands.ts';
 export { fileFor } from './compose/includes.ts';
 export { labelIn, NotEditable, parseContent, valueAt } from './compose/marked-lines.ts';
-export { askCompose, type ComposeConfig, ComposeFailed, guessConfig } from './compose/program.ts';
+export {
+  askCompose,
+  type ComposeConfig,
+  ComposeFailed,
+  guessConfig,
+  resolveFile,
+} from './compose/program.ts';
 export { findProjects, type Project } from './compose/project.ts';
 export { Docker, type ListedContainer, PROJECT, SERVICE } from './docker.ts';

@@ -1,12 +1,9 @@
-/**
- * Finds weir's labels and network options in a Compose file, and reports each mistake with its line. It reads the file
- * itself, because Compose may not be installed, and its output has no lines. What it cannot check gets a warning.
- */
+/** Checks weir's labels and network options in a Compose file. What cannot be checked gets a warning. */
 import { type api, CONTAINER_LABELS, describeError, UserError } from '../../base/core/index.ts';
 import { isOwnOption } from '../../network/endpoint/index.ts';
 import { type Field, type Presets, readDocuments } from '../../policy/index.ts';
 import { checkLabel, checkOption, COMPANIONS } from './labels.ts';
-import { interpolate, type Variables } from './variables.ts';
+import { entriesAt, type Pair, type Place, placeAt, readPairs, type Resolved } from './pairs.ts';
 
 export interface Finding {
   file: string;
@@ -18,20 +15,12 @@ export interface Finding {
 interface Scope {
   file: string;
   presets: Presets;
-  variables: Variables;
-}
-
-/** A label or an option. Its value is undefined if it depends on a variable that is not known. */
-interface Pair {
-  key: string;
-  value: string | undefined;
-  field: Field;
+  resolved: Resolved;
 }
 
 /** The check of one place in the file. `run` throws UserError, or returns warnings. */
 interface Check {
-  field: Field;
-  owner: string;
+  field?: Field | undefined;
   isCounted?: boolean;
   run(): string[];
 }
@@ -57,108 +46,120 @@ function hasExtension(field: Field): boolean {
     );
 }
 
-function member(field: Field | undefined, name: string): Field | undefined {
-  return field?.children().find(([key]) => key === name)?.[1];
+function refuse(problem: string, hint: string): never {
+  throw new UserError('POLICY_LABEL_INVALID', problem, { hint });
 }
 
-/** Reads a mapping, or a list of `KEY=VALUE`. */
-function readPairs(parent: Field | undefined, variables: Variables): Pair[] {
-  if (parent === undefined || parent.isReset()) return [];
-  return parent
-    .children()
-    .filter(([, field]) => !field.isReset())
-    .map(([name, field]) => {
-      const text = field.scalarText() ?? '';
-      const [key = '', ...rest] = parent.isList() ? text.split('=') : [name, text];
-      return { key, value: interpolate(rest.join('='), variables), field };
-    });
+/** Refuses each of weir's keys among these pairs: its author relies on a rule that does not exist. */
+function withoutEffect(pairs: Pair[], reason: string, hint: string): Check[] {
+  return pairs
+    .filter(({ key }) => isOwnOption(key))
+    .map(({ key, field }) => ({ field, run: () => refuse(`${key} has no effect ${reason}`, hint) }));
 }
 
-const unknownValue = (key: string): string[] => [
-  `${key} is not checked, because the value of a variable in it is not known`,
-];
-
-function warningAt(field: Field | undefined, owner: string, warning: string): Check[] {
-  return field === undefined ? [] : [{ field, owner, run: () => [warning] }];
+function notChecked(what: string, { failure = 'a variable in it is not set' }: Resolved): string[] {
+  return [`${what} is not checked: ${failure}`];
 }
 
-function serviceChecks(owner: string, service: Field, { presets, variables }: Scope): Check[] {
-  const pairs = readPairs(member(service, 'labels'), variables);
+/** Warns about a reference to another file that Compose has not followed. */
+function notFollowed(field: Field | undefined, what: string, resolved: Resolved): Check[] {
+  if (field === undefined || resolved.failure === undefined) return [];
+  return [{ field, run: () => notChecked(what, resolved) }];
+}
+
+function labelChecks(pairs: Pair[], isPartial: boolean, { presets, resolved }: Scope): Check[] {
   const labels = Object.fromEntries(pairs.map(({ key, value = '' }) => [key, value]));
-  // A service of an override file, or one that extends another, gets further labels from elsewhere.
-  const isPartial =
-    member(service, 'extends') !== undefined ||
-    (member(service, 'image') ?? member(service, 'build')) === undefined;
   const isUnknown = (key: string): boolean => {
     const pair = pairs.find((each) => each.key === key);
     return pair === undefined ? isPartial : pair.value === undefined;
   };
-  const checks = pairs.map(({ key, value, field }): Check => {
+  return pairs.map(({ key, value, field }): Check => {
     const [isOfWeir, companion] = [CONTAINER_LABELS.some((row) => row.key === key), COMPANIONS.get(key)];
     const run = (): string[] => {
-      if (field.scalarText() === undefined)
-        throw new UserError('POLICY_LABEL_INVALID', 'a label is not a text', {
-          hint: 'write KEY: a, b in a mapping, or - KEY=a, b in a list',
-        });
-      if (isOfWeir && value === undefined) return unknownValue(key);
+      if (field !== undefined && field.scalarText() === undefined)
+        refuse('a label is not a text', 'write KEY: a, b in a mapping, or - KEY=a, b in a list');
+      if (isOfWeir && value === undefined) return notChecked(key, resolved);
       if (companion !== undefined && isUnknown(companion))
-        return [`${key} is not checked, because its ${companion} is not known here`];
+        return [`${key} is not checked: its ${companion} is not known here`];
       return checkLabel(key, { ...labels, [key]: value ?? '' }, presets);
     };
-    return { field, owner, isCounted: isOfWeir && value !== undefined, run };
+    return { field, isCounted: isOfWeir && value !== undefined, run };
   });
+}
+
+function serviceChecks(service: Place, scope: Scope): Check[] {
+  const { resolved } = scope;
+  const at = (...path: string[]): Place => placeAt(service, ...path);
+  const has = (name: string): boolean => (at(name).printed ?? at(name).field) !== undefined;
+  const pairs = readPairs(at('labels'), resolved);
+  const replaced = pairs.filter((pair) => pair !== pairs.findLast(({ key }) => key === pair.key));
+  const ofDeploy = readPairs(at('deploy', 'labels'), resolved);
+  // A service of an override file, or one whose base is not known, gets further labels from elsewhere.
+  const isPartial = !(has('image') || has('build')) || (has('extends') && resolved.failure !== undefined);
+  const mode = at('network_mode');
   return [
-    ...checks,
-    ...warningAt(member(service, 'label_file'), owner, 'the labels of label_file are not checked'),
-    ...warningAt(
-      member(member(service, 'extends'), 'file'),
-      owner,
-      'extends is not followed: name that file too',
-    ),
+    ...((mode.printed ?? mode.field?.scalarText()) === 'host'
+      ? withoutEffect(pairs, 'with network_mode: host', 'put the service on a network, and publish its ports')
+      : labelChecks(pairs, isPartial, scope)),
+    ...withoutEffect(replaced, 'because the list has it again', 'join the values with a comma'),
+    ...withoutEffect(ofDeploy, 'in deploy.labels', "move it to the service's labels"),
+    ...notFollowed(at('label_file').field, 'label_file', resolved),
+    ...notFollowed(at('extends', 'file').field, 'extends', resolved),
   ];
 }
 
-function networkChecks(owner: string, network: Field, { presets, variables }: Scope): Check[] {
-  const ofWeir = (section: string): Pair[] =>
-    readPairs(member(network, section), variables).filter(({ key }) => isOwnOption(key));
+function networkChecks(network: Place, { presets, resolved }: Scope): Check[] {
+  const pairsOf = (section: string): Pair[] => readPairs(placeAt(network, section), resolved);
   return [
-    ...ofWeir('driver_opts').map(({ key, value, field }): Check => ({
-      field,
-      owner,
-      isCounted: value !== undefined,
-      run: () => (value === undefined ? unknownValue(key) : checkOption(key, value, presets)),
-    })),
-    ...ofWeir('labels').flatMap(({ key, field }) =>
-      warningAt(field, owner, `${key} has no effect as a label of a network: move it to driver_opts`),
-    ),
+    ...pairsOf('driver_opts')
+      .filter(({ key }) => isOwnOption(key))
+      .map(({ key, value, field }): Check => ({
+        field,
+        isCounted: value !== undefined,
+        run: () => (value === undefined ? notChecked(key, resolved) : checkOption(key, value, presets)),
+      })),
+    ...withoutEffect(pairsOf('labels'), 'as a label of a network', 'move it to driver_opts'),
   ];
 }
 
-function runCheck({ field, owner, run }: Check, file: string): Finding[] {
-  const finding = (severity: Finding['severity'], text: string): Finding => ({
-    file,
-    line: field.line,
-    severity,
-    message: `${owner}: ${text}`,
-  });
+function findingsOf(run: Check['run']): Pick<Finding, 'severity' | 'message'>[] {
   try {
-    return run().map((text) => finding('warning', text));
+    return run().map((message) => ({ severity: 'warning', message }));
   } catch (error) {
     if (!(error instanceof UserError)) throw error;
-    return [finding('error', describeError(error))];
+    return [{ severity: 'error', message: describeError(error) }];
   }
 }
 
 /** Returns the number of weir's labels and options in a document, and their mistakes in the order of the lines. */
 export function checkCompose(root: Field, scope: Scope): { labels: number; findings: Finding[] } {
-  const entries = (section: string): [string, Field][] => member(root, section)?.children() ?? [];
+  const { file, resolved } = scope;
+  const top: Place = { field: root, printed: resolved.content };
+  const include = placeAt(top, 'include').field;
+  // What comes from another file is reported at its service or network, or else at the include.
+  const checksOf = (kind: string, find: typeof serviceChecks): (Check & { owner: string })[] =>
+    entriesAt(placeAt(top, `${kind}s`)).flatMap(([name, place]) =>
+      find(place, scope).map((check) => ({
+        ...check,
+        field: check.field ?? place.field ?? include,
+        owner: `${kind} ${name}: `,
+      })),
+    );
   const checks = [
-    ...entries('services').flatMap(([name, field]) => serviceChecks(`service ${name}`, field, scope)),
-    ...entries('networks').flatMap(([name, field]) => networkChecks(`network ${name}`, field, scope)),
-    ...warningAt(member(root, 'include'), 'include', 'it is not followed: name those files too'),
+    ...checksOf('service', serviceChecks),
+    ...checksOf('network', networkChecks),
+    ...notFollowed(include, 'include', resolved).map((check) => ({ ...check, owner: '' })),
   ];
+  const findings = checks.flatMap(({ field = root, owner, run }) =>
+    findingsOf(run).map(({ severity, message }) => ({
+      file,
+      line: field.line,
+      severity,
+      message: owner + message,
+    })),
+  );
   return {
     labels: checks.filter(({ isCounted }) => isCounted).length,
-    findings: checks.flatMap((check) => runCheck(check, scope.file)).toSorted((a, b) => a.line - b.line),
+    findings: findings.toSorted((a, b) => a.line - b.line),
   };
 }

@@ -9,13 +9,13 @@ import { addValidate } from './cli.ts';
 
 const { fakeAgent, runWeir } = withCommands(addPolicy, addValidate);
 
-/** Validates a file without an agent. Its folder has a `.env` and the preset `@mine`. */
+/** Validates a file without an agent and without Compose. Its folder has the preset `@mine`. */
 async function validate(content: string | Buffer, ...flags: string[]): Promise<Ran> {
   const folder = mkdtempSync(join(tmpdir(), 'weir-validate-'));
-  const files = { 'c.yaml': content, '.env': 'PORT=5432\r\nBAD=99999\r\n', 'mine.txt': 'a.example:443' };
+  const files = { 'c.yaml': content, 'mine.txt': 'a.example:443' };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
   const words = ['policy', 'validate', join(folder, 'c.yaml'), '--preset-dir', folder, ...flags];
-  const ran = await runWeir(words, { env: { WEIR_SOCK: join(folder, 'none.sock') } });
+  const ran = await runWeir(words, { env: { WEIR_SOCK: join(folder, 'none.sock'), PATH: folder } });
   rmSync(folder, { recursive: true });
   return { ...ran, out: ran.out.replaceAll(`${folder}/`, '') };
 }
@@ -42,7 +42,6 @@ test('validate checks rules without an agent, and without permission to use one'
 
 for (const label of [
   'weir.egress: db:99999',
-  'weir.egress: db:${BAD}',
   'weir.egress:',
   'weir.egress: [a]',
   "weir.egress: '@npn'",
@@ -65,9 +64,9 @@ for (const label of [
     assert.match(`${code} ${out}`, /^1 c\.yaml:5: error: service web: .+\nInvalid: 1 error\n$/);
   });
 
-test('validate accepts variables, presets, tags and values that are not strings', async () => {
+test('validate accepts presets, tags and values that are not strings', async () => {
   for (const label of [
-    'weir.egress: db:$PORT, db:${NO:-1}, @npm, @mine',
+    'weir.egress: db:1, @npm, @mine',
     'weir.only-labels: true',
     'weir.localhost: 80',
     'weir.egress: !reset null',
@@ -78,13 +77,23 @@ test('validate accepts variables, presets, tags and values that are not strings'
     assert.match((await validate(service(label))).out, /^Valid: 0 rules\n(Checked: 1 label\n)?$/, label);
 });
 
-test('validate warns about what it cannot check, and about what has no effect', async () => {
+for (const text of [
+  service('- weir.egress=none\n      - weir.egress=db:5432'),
+  `${service('weir.egress: none')}    network_mode: host\n`,
+  'services:\n  web:\n    deploy:\n      labels:\n        weir.egress: none\n',
+  'networks:\n  a:\n    driver: weir\n    labels:\n      weir.egress: none\n',
+])
+  test(`validate refuses a rule that has no effect: ${JSON.stringify(text)}`, async () => {
+    assert.match((await validate(text)).out, /^c\.yaml:5: error: .+ has no effect .+\nInvalid: 1 error\n$/);
+  });
+
+test('validate warns about what it cannot check', async () => {
   for (const text of [
-    service('weir.egress: db:${UNSET}'),
+    service('weir.egress: db:${PORT:-1}'),
     service('weir.colour: red'),
     'include: [a.yaml]',
     'services: { web: { labels: [weir.publish=1:2] } }',
-    'networks: { a: { labels: [weir.egress=none] } }',
+    'services: { web: { image: a, label_file: a } }',
   ])
     assert.match((await validate(text)).out, /^Valid[^]*c\.yaml:\d: warning: /, text);
 });
@@ -96,6 +105,12 @@ test('validate finds all mistakes behind anchors and in network options, in file
     const { valid, findings } = JSON.parse(out) as { valid: boolean; findings: { line: number }[] };
     assert.deepEqual([valid, findings.map(({ line }) => line)], [false, [2, 9]]);
   }
+});
+
+test('validate warns about a variable in standard input, which Compose cannot read again', async () => {
+  await using agent = await fakeAgent({ 'GET /v1/presets': [] });
+  const { out } = await agent.weir('policy validate -', { stdin: service('weir.egress: db:$PORT') });
+  assert.match(out, /stdin:5: warning: .*needs a file/);
 });
 
 test('validate knows the presets of the agent', async () => {

@@ -18,7 +18,7 @@ import { POLICY_MS, readPolicyFiles, reportText } from '../../network/cli.ts';
 import { BUILT_IN_PRESETS, readFolder } from '../../network/index.ts';
 import { compile, isDeclared, parsePolicy, Presets } from '../../policy/index.ts';
 import { checkCompose, type Finding, readCompose } from './compose.ts';
-import { readVariables } from './variables.ts';
+import { resolveWithCompose } from './pairs.ts';
 
 export interface ValidateOptions extends OutputOptions {
   presetDir?: string;
@@ -98,9 +98,11 @@ export async function validate(
   );
   if (files.some(({ documents }) => documents.length > 0)) {
     const presets = await findPresets(client, options.presetDir);
-    const checked = files.flatMap(({ source: { name: file }, documents }) =>
-      documents.map((root) => checkCompose(root, { file, presets, variables: readVariables(file, io.env) })),
-    );
+    const checked = [];
+    for (const { source, documents } of files.filter((file) => file.documents.length > 0)) {
+      const scope = { file: source.name, presets, resolved: await resolveWithCompose(source, io.env) };
+      checked.push(...documents.map((root) => checkCompose(root, scope)));
+    }
     result.labels = checked.reduce((sum, { labels }) => sum + labels, 0);
     result.findings = checked.flatMap(({ findings }) => findings);
     result.valid = result.findings.every(({ severity }) => severity !== 'error');

@@ -1,9 +1,11 @@
 /**
  * Runs `docker compose config` to resolve a project. Only Compose can combine its files, includes, variables and
- * profiles. `weir adopt` and `weir policy suggest` learn a project's networks and services this way.
+ * profiles. `weir adopt` and `weir policy suggest` learn a project's networks and services this way, and
+ * `weir policy validate` its labels.
  */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { promisify } from 'node:util';
 import { CommandError } from '../../../base/command/index.ts';
 import { isObject } from '../../../base/core/index.ts';
@@ -61,14 +63,15 @@ const MAX_BYTES = 64 << 20;
 /** Caches which Compose program an environment has, so that it is searched only once. */
 const programs = new WeakMap<Environment, Promise<Program | undefined>>();
 
-async function output(
+function run(
   [file = '', ...words]: readonly string[],
   env: Environment,
   cwd = '/',
-): Promise<string> {
-  return (await promisify(execFile)(file, words, { cwd, env, timeout: TIMEOUT_MS, maxBuffer: MAX_BYTES }))
-    .stdout;
+): Promise<{ stdout: string; stderr: string }> {
+  return promisify(execFile)(file, words, { cwd, env, timeout: TIMEOUT_MS, maxBuffer: MAX_BYTES });
 }
+
+const output = async (...command: Parameters<typeof run>): Promise<string> => (await run(...command)).stdout;
 
 async function findProgram(env: Environment): Promise<Program | undefined> {
   for (const words of [['docker', 'compose'], ['docker-compose']]) {
@@ -77,6 +80,14 @@ async function findProgram(env: Environment): Promise<Program | undefined> {
     if (version !== undefined) return { words, isCompose1: /^v?1\./.test(version) };
   }
   return undefined;
+}
+
+async function requireProgram(env: Environment): Promise<Program> {
+  if (!programs.has(env)) programs.set(env, findProgram(env));
+  const program = await programs.get(env);
+  if (program === undefined)
+    throw new ComposeFailed('neither docker compose nor docker-compose is installed');
+  return program;
 }
 
 function configWords({ words, isCompose1 }: Program, { name, folder, files, envFiles }: Project): string[] {
@@ -158,10 +169,7 @@ export async function askCompose(project: Project, env: Environment): Promise<Co
   const missing = project.files.find((file) => !existsSync(file));
   if (project.files.length === 0) throw new ComposeFailed('its containers do not name their Compose file');
   if (missing !== undefined) throw new ComposeFailed(`its file ${missing} is not on this host`);
-  if (!programs.has(env)) programs.set(env, findProgram(env));
-  const program = await programs.get(env);
-  if (program === undefined)
-    throw new ComposeFailed('neither docker compose nor docker-compose is installed');
+  const program = await requireProgram(env);
   try {
     const text = await output(configWords(program, project), env, project.folder);
     const config = toConfig(
@@ -177,6 +185,35 @@ export async function askCompose(project: Project, env: Environment): Promise<Co
     return { ...config, hashes: listed.match(/\w+$/gm) ?? [] };
   } catch (error) {
     throw new ComposeRefused(`Compose cannot read its files: ${complaint(error)}`, { cause: error });
+  }
+}
+
+/**
+ * Resolves one file, given by its absolute path. Also returns the variables that are not set, which Compose has replaced
+ * with nothing. Rejects with ComposeFailed.
+ */
+export async function resolveFile(
+  path: string,
+  env: Environment,
+): Promise<{ content: unknown; unset: string[] }> {
+  const [program, folder] = [await requireProgram(env), dirname(path)];
+  const words = configWords(program, {
+    name: undefined,
+    folder,
+    files: [path],
+    envFiles: [],
+    namedBy: 'flags',
+  });
+  try {
+    // An override file has services without an image.
+    const { stdout, stderr } = await run(
+      program.isCompose1 ? words : [...words, '--no-consistency'],
+      env,
+      folder,
+    );
+    return { content: parseContent(stdout), unset: stderr.match(/\w+(?=\W+variable is not set)/g) ?? [] };
+  } catch (error) {
+    throw new ComposeRefused(`Compose cannot read the file: ${complaint(error)}`, { cause: error });
   }
 }
 
