@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { DropReason, dropReason, ObservationPoint, StackTag, TraceLevel } from '../../bpf/index.ts';
 import type { Event, Metric, ProgramName } from '../../bpf/index.ts';
 import { isKernelAtLeast, testRun } from '../../base/kernel/index.ts';
-import type { Role } from '../support/cast.ts';
+import { CASTS, type Role } from '../support/cast.ts';
 import { readFrame } from '../support/frame.ts';
 import { needsLinux } from '../support/needs.ts';
 import { is6, Packet } from '../support/packet.ts';
@@ -37,7 +37,7 @@ export interface Case {
   /** Behaviour and condition. */
   name: string;
   where: Where;
-  /** The only way on which the case runs. Default: both. */
+  /** The only way on which the case runs. Default: both, unless its packet is between two containers. */
   way?: Way;
   /** Prepares the maps and earlier packets. */
   given?: (rig: Rig) => void;
@@ -238,12 +238,26 @@ function runCase(rig: Rig, item: Case, way: Way): void {
   item.check?.(rig, sent);
 }
 
-/** Runs each case as a test on each way, or only on `only`. Skips a case whose packets the kernel cannot make. */
+const CONTAINERS = new Set<unknown>(
+  CASTS.flatMap(({ web, db, client, stranger, webBack }) =>
+    [web, db, client, stranger, webBack].map(({ ip }) => ip),
+  ),
+);
+
+/** The ways differ only for packets to or from something else than a container of this host. */
+function waysOf({ way, packet }: Case, only: Way | undefined): readonly Way[] {
+  if (way !== undefined) return way === (only ?? way) ? [way] : [];
+  if (only !== undefined) return [only];
+  const ip = packet instanceof Packet ? packet.addresses : undefined;
+  return CONTAINERS.has(ip?.source) && CONTAINERS.has(ip?.destination) ? ['stack'] : WAYS;
+}
+
+/** Runs each case as a test on each of its ways, or only on `only`. Skips a case whose packets the kernel cannot make. */
 export function runCases(cases: Case[], family?: string, only?: Way): void {
   const rig = sharedRig();
   for (const item of cases) {
     const title = family === undefined ? item.name : `${family}: ${item.name}`;
-    for (const way of WAYS.filter((each) => each === (item.way ?? each) && each === (only ?? each)))
+    for (const way of waysOf(item, only))
       test(titleOn(way, title), item.since ? needsLinux(...item.since) : {}, (context) => {
         try {
           runCase(rig, item, way);

@@ -1,5 +1,5 @@
 /** What each mode of scripts/test runs. */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { unprovenEntries } from '../evidence/evidence.ts';
 import type { Part } from '../suites.ts';
@@ -11,7 +11,7 @@ import {
   git,
   orderForRotation,
 } from './changes.ts';
-import type { Checkout } from './checkout.ts';
+import { CACHE, type Checkout } from './checkout.ts';
 import type { CommandLine, Mode } from './command-line.ts';
 import type { Passes } from './passes.ts';
 import type { Run, Runner } from './runner.ts';
@@ -116,13 +116,24 @@ function checkEvidence({ runner: { summary } }: Context): void {
   for (const line of unproven) summary.addNote(line);
 }
 
+/** Keeps the time of each file, so that two commits can be compared. */
+function keepTimes({ checkout, runner: { summary } }: Context): void {
+  const folder = join(CACHE, 'times');
+  const file = join(folder, `${git(checkout.root, 'rev-parse', '--short', 'HEAD') ?? 'last'}.txt`);
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(file, `${summary.times().join('\n')}\n`);
+  summary.addNote(`${file} has the time of each file`);
+}
+
 async function runDefault(context: Context): Promise<void> {
   const { part, word, title, shard, resumes, lists } = context.command;
   const isUnfiltered = word === '' && title === undefined && shard === undefined;
   await runParts(context, 'default', part === 'gate' || (part === undefined && isUnfiltered));
   if (!isUnfiltered || lists) return;
   if ((part ?? 'lab') === 'lab' && !resumes) checkStarts(context);
-  if (part === undefined) checkEvidence(context);
+  if (part !== undefined) return;
+  checkEvidence(context);
+  keepTimes(context);
 }
 
 function concernsOf({ checkout, runner }: Context, { base, paths }: Changes): (file: TestFile) => boolean {

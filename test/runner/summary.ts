@@ -86,13 +86,15 @@ export class Summary {
     ].join('\n');
   }
 
+  /** Returns a line with the time of each file, the slowest first. */
+  times(): string[] {
+    return this.outcomes
+      .toSorted((a, b) => b.seconds - a.seconds)
+      .map(({ seconds, path }) => `${seconds.toFixed(1).padStart(7)} s  ${path}`);
+  }
+
   #slowest(): string[] {
-    const slowest = this.outcomes.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN);
-    if (slowest.length < 2) return [];
-    return [
-      'slowest files',
-      ...slowest.map(({ seconds, path }) => `${seconds.toFixed(0).padStart(7)} s  ${path}`),
-    ];
+    return this.outcomes.length < 2 ? [] : ['slowest files', ...this.times().slice(0, SLOWEST_SHOWN)];
   }
 
   /** Lists the reasons of the tests that were skipped, and that no other run has made up for. */

@@ -258,6 +258,10 @@ export class Packet {
     this.#parts = parts;
   }
 
+  get addresses(): Pick<Ip, 'source' | 'destination'> | undefined {
+    return this.#parts.ip;
+  }
+
   ethernet(change: Partial<Ethernet>): Packet {
     return this.#with({ ethernet: { ...this.#parts.ethernet, ...change } });
   }

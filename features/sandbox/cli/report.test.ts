@@ -169,7 +169,10 @@ test('a flood of lookups leaves room for other denials, and makes the report inc
   assert.ok(formatReport(report).split('\n').length < 70);
 });
 
-test('a report is incomplete if flows were lost, or the agent is not running', async () => {
+test('a report is incomplete if flows were lost, or the agent is not running', async (context) => {
+  // The report waits half a minute for an agent that restarts.
+  const timeout = AbortSignal.timeout.bind(AbortSignal);
+  context.mock.method(AbortSignal, 'timeout', (ms: number) => timeout(ms === 30_000 ? 1 : ms));
   const lost = await reportOf([{ type: 'lost', count: 1 }, dropped(1, 22)]);
   assert.match(formatReport(lost), /incomplete: the host had more flows/);
   const watch = watchSandbox(new Client('/nonexistent/weir.sock'), 'box');
