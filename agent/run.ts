@@ -8,13 +8,16 @@ import {
   createLog,
   describeError,
   helpMark,
+  HostError,
   type Log,
+  PREVIOUS_RELEASE,
   readBuild,
   Supervisor,
   UserError,
 } from '../base/core/index.ts';
+import { noteRefusal } from '../base/feature/index.ts';
 import { tuneAllocator, requireHost } from '../base/kernel/index.ts';
-import { type EarlyLoad, loadEarly } from '../bpf/index.ts';
+import { type EarlyLoad, hasOldDatapath, loadEarly } from '../bpf/index.ts';
 import { ONCE, takeTurn } from '../features/deadlines/index.ts';
 import { parseMapSizes } from '../network/settings.ts';
 import { type CachedScript, openCodeCache } from './code-cache.ts';
@@ -24,6 +27,25 @@ import { startWatchdog } from './watchdog.ts';
 
 /** The exit code for a wrong command line or configuration. */
 const USAGE = 2;
+/** The exit code for DATAPATH_TOO_OLD. Another try cannot help, so weir.service does not restart the agent after it. */
+const TOO_OLD = 3;
+/** The option with which the agent exits after `requireRecentDatapath`. An upgrade uses it before it stops the old agent. */
+const CHECK_UPGRADE = '--check-upgrade';
+
+/**
+ * Call it before anything is changed, so that the previous release can still take the host over.
+ * @error DATAPATH_TOO_OLD The kernel runs the datapath of a release before the previous one, which this agent cannot
+ * take over. Nothing was changed, and containers keep their network and rules. Reboot, or
+ * [go through the previous release](../upgrading.md).
+ */
+function requireRecentDatapath({ bpffs, runDir }: AgentConfig): void {
+  if (!hasOldDatapath(bpffs)) return;
+  const error = new HostError('DATAPATH_TOO_OLD', `this host runs a weir older than ${PREVIOUS_RELEASE}`, {
+    hint: `reboot, or install ${PREVIOUS_RELEASE} and then this release again; containers keep running meanwhile`,
+  });
+  noteRefusal(runDir, error);
+  throw error;
+}
 
 /**
  * Handles errors that no other code caught. After an unhandled rejection the agent continues, because only one
@@ -66,11 +88,13 @@ async function saveCode(script: CachedScript, runDir: string): Promise<void> {
 }
 
 async function run(argv: string[], script: CachedScript): Promise<AgentConfig | undefined> {
-  const loaded = loadConfig(argv.filter((word) => word !== ONCE));
+  const loaded = loadConfig(argv.filter((word) => word !== ONCE && word !== CHECK_UPGRADE));
   if ('help' in loaded) {
     process.stdout.write(loaded.help);
     return undefined;
   }
+  requireRecentDatapath(loaded.config);
+  if (argv.includes(CHECK_UPGRADE)) return undefined;
   const { settings } = loaded;
   const isOnce = argv.includes(ONCE);
   // Docker's socket is left alone, because systemd may keep it open for the next agent.
@@ -126,7 +150,7 @@ async function run(argv: string[], script: CachedScript): Promise<AgentConfig | 
 }
 
 /**
- * Resolves to the configuration when the agent is ready, and to undefined after `--help`. If the agent cannot start, the
+ * Resolves to the configuration when the agent is ready, and to undefined after `--help` or a check. If the agent cannot start, the
  * process exits with the reason.
  */
 export async function runAgent(argv: string[], script: CachedScript): Promise<AgentConfig | undefined> {
@@ -138,6 +162,7 @@ export async function runAgent(argv: string[], script: CachedScript): Promise<Ag
     // dockerd's waiting calls get the reason too; otherwise they would hang on the socket that systemd keeps open
     const { refuseCalls } = await import('../driver/index.ts');
     await refuseCalls(reason);
+    if (error instanceof HostError && error.code === 'DATAPATH_TOO_OLD') process.exit(TOO_OLD);
     return process.exit(error instanceof UserError ? USAGE : 1);
   }
 }

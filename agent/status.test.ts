@@ -109,7 +109,6 @@ function parts(change: Record<string, unknown> = {}): Sources {
       floating: { list: () => [] },
       policyMap: healthy.policy,
       localSegments: true,
-      isLeftOpen: () => false,
       conntrack: { counts: new Map() },
       connectionLimits: { read: () => ({ table: NO_CONNECTIONS, shares: [] }), warning: () => undefined },
       hosts: { list: () => new Map(Object.entries(healthy.hosts)) },

@@ -16,6 +16,7 @@ export { openResolverMaps, openSiblingMaps, RESOLVER_MAPS } from './maps/maps.ts
 export type { ResolverMaps, SiblingMaps } from './maps/maps.ts';
 export { DatapathObject, loadEarly } from './loader/object.ts';
 export type { DatapathOptions, EarlyLoad, ProgramName, UplinkProgram } from './loader/object.ts';
+export { hasOldDatapath } from './loader/old-datapath.ts';
 export { mapSizesFor } from './loader/map-sizes.ts';
 export { attachSockets, connectedSockets, lacksSocketPrograms } from './loader/sockets.ts';
 export { BlockObject, type BlockMaps, type BlockProgram } from './loader/block-object.ts';

@@ -133,7 +133,7 @@ const API: Omit<Suite, 'part'>[] = [
   {
     name: 'agent',
     folder: 'test/kernel',
-    files: 'agent agent-* changed-host churn clock-jump full-disk small-map',
+    files: 'agent old-datapath agent-* changed-host churn clock-jump full-disk small-map',
     sharesProcess: 'by default',
     concerns: 'agent base/feature network',
   },
@@ -148,7 +148,7 @@ const API: Omit<Suite, 'part'>[] = [
   {
     name: 'kernel interfaces',
     folder: 'test/kernel',
-    files: `attach block-object bpf-map bpf-object container-interfaces docker-dns folder-lock former-connections held-port
+    files: `attach block-object bpf-map bpf-object docker-dns folder-lock held-port sandbox-routes
       host inotify loader map-layout netlink programs ring-buffer sockets ssh-connections udp-servers`,
     sharesProcess: 'by default',
     concerns: 'base/kernel bpf/loader',
@@ -249,9 +249,8 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
   { name: 'mesh', files: 'mesh mesh/*', concerns: 'features/mesh bpf/lib/overlay' },
   {
     name: 'upgrades',
-    files:
-      'etcd-firewall floating-upgrade host-firewall-cluster host-stack-upgrade rolling-upgrade rolling-upgrade-older',
-    peers: 'firewalls release-a5d2c4af release-88c22c47 release-c8f1c6d2 release-5d44c1eb',
+    files: 'etcd-firewall host-firewall-cluster rolling-upgrade',
+    peers: 'firewalls release-5d44c1eb release-9e541de7',
     concerns: 'bpf/loader bpf/maps base/kvstore cluster features/firewall features/floating',
   },
   {

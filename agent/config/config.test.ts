@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { describeError, WeirError } from '../../base/core/index.ts';
 import * as fc from '../../base/core/random.test-support.ts';
 import { loadConfig, type Loaded } from './config.ts';
-import { type AgentConfig, settingFlag, SETTINGS, TOPICS, UNSUPPORTED } from './settings.ts';
+import { type AgentConfig, settingFlag, SETTINGS, TOPICS } from './settings.ts';
 
 interface Given {
   argv?: string[];
@@ -289,22 +289,15 @@ for (const { name, given, says } of [
   });
 }
 
-for (const flag of UNSUPPORTED)
-  test(`rejects --${flag} with NOT_SUPPORTED_YET`, () => {
-    assert.throws(() => load({ argv: [`--${flag}`, 'other'] }), { code: 'NOT_SUPPORTED_YET' });
-    assert.throws(() => load(fromFile(`${flag}: other`)), { code: 'NOT_SUPPORTED_YET' });
-  });
-
-test('help lists all supported settings and no unsupported ones', () => {
+test('help lists all settings', () => {
   const loaded = loadConfig(['--uplink', 'eth0', '--help']);
   assert.ok('help' in loaded);
   for (const name of Object.keys(SETTINGS))
     assert.match(loaded.help, new RegExp(`--${settingFlag(name)} [<[]`));
-  for (const flag of UNSUPPORTED) assert.doesNotMatch(loaded.help, new RegExp(`--${flag} `));
 });
 
 test('returns a configuration or a one-line error for any arguments and any file', async () => {
-  const flag = fc.constantFrom(...Object.keys(SETTINGS).map((name) => settingFlag(name)), ...UNSUPPORTED);
+  const flag = fc.constantFrom(...Object.keys(SETTINGS).map((name) => settingFlag(name)));
   const given = fc.record({
     argv: fc.array(
       fc.oneof(

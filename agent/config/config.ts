@@ -6,14 +6,7 @@ import { readFileSync } from 'node:fs';
 import { Command, CommanderError, Help, Option } from 'commander';
 import { type api, UserError, yaml } from '../../base/core/index.ts';
 import { invalid, readAt, type Setting } from '../../base/feature/index.ts';
-import {
-  type AgentConfig,
-  ALL_SETTINGS,
-  settingFlag,
-  SETTINGS,
-  settingVariable,
-  UNSUPPORTED,
-} from './settings.ts';
+import { type AgentConfig, ALL_SETTINGS, settingFlag, SETTINGS, settingVariable } from './settings.ts';
 
 const CONFIG_FILE = '/etc/weir/weir.yaml';
 
@@ -44,13 +37,13 @@ interface RawValue {
 }
 
 const host: ConfigSources = { env: process.env, readFile: (path) => readFileSync(path, 'utf8') };
-const FLAGS = [...Object.keys(SETTINGS).map(settingFlag), ...UNSUPPORTED];
+const FLAGS = Object.keys(SETTINGS).map(settingFlag);
 
 function defaultText({ fallback }: Setting<unknown>): string {
   return typeof fallback === 'string' ? fallback : fallback();
 }
 
-/** Returns the command-line parser of `weir agent`. Its help lists only supported settings. */
+/** Returns the command-line parser of `weir agent`. */
 function command(): Command {
   const parser = new Command('weir agent')
     .description('Runs the daemon of this host in the foreground, until SIGTERM or SIGINT.')
@@ -75,7 +68,6 @@ function command(): Command {
     option.negate = false;
     parser.addOption(option);
   }
-  for (const flag of UNSUPPORTED) parser.addOption(new Option(`--${flag} <value>`).hideHelp());
   return parser;
 }
 
@@ -140,19 +132,6 @@ function lookupIn(flags: Map<string, string>, sources: ConfigSources): Lookup {
 }
 
 /**
- * @error NOT_SUPPORTED_YET The agent does not start because `ui-listen` is set, and it does not support that setting.
- * Remove it. To see the web page with the map of the traffic, run `weir ui`, or set [`page-listen`](../guides/page.md).
- */
-function rejectUnsupported(lookup: Lookup): void {
-  for (const flag of UNSUPPORTED) {
-    const found = lookup(flag);
-    if (found === undefined || found.text === '') continue;
-    const hint = 'remove the setting, and run weir ui or set page-listen';
-    throw new UserError('NOT_SUPPORTED_YET', `${found.place}: this setting is not supported`, { hint });
-  }
-}
-
-/**
  * Parses every setting. Credentials in a value are hidden in `settings`. A flag that contains credentials is refused,
  * because every user can read the command line of a process.
  */
@@ -177,7 +156,7 @@ function collect(lookup: Lookup): Loaded {
 
 /**
  * Loads the configuration from the arguments of `weir agent`. Returns the help text instead if they contain --help.
- * Throws UserError USAGE, CONFIG_INVALID or NOT_SUPPORTED_YET.
+ * Throws UserError USAGE or CONFIG_INVALID.
  */
 export function loadConfig(
   argv: string[],
@@ -187,7 +166,6 @@ export function loadConfig(
   const flags = parseFlags(argv, heading);
   if ('help' in flags) return flags;
   const lookup = lookupIn(flags, sources);
-  rejectUnsupported(lookup);
   const loaded = collect(lookup);
   for (const { check } of ALL_SETTINGS) check?.(loaded.config, sources.readFile);
   return loaded;

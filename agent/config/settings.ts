@@ -44,9 +44,6 @@ export const TOPICS = Object.fromEntries(ALL_SETTINGS.flatMap(({ topics }) => Ob
 /** All settings by their name in `AgentConfig`. `settingFlag` converts a name to its flag. */
 export const SETTINGS: SettingTable = Object.fromEntries(Object.values(TOPICS).flatMap(Object.entries));
 
-/** Keys that are refused, because `weir ui` and `page-listen` serve the web page. */
-export const UNSUPPORTED = ['ui-listen'];
-
 /**
  * Returns the flag of a setting without dashes: "cluster-cidr" for "clusterCidr". The configuration file uses the same
  * name.

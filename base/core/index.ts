@@ -33,6 +33,7 @@ export * from './log.ts';
 export * from './misspelt-label.ts';
 export { pairText } from './pair-text.ts';
 export * from './plugin-request.ts';
+export * from './previous-release.ts';
 export * from './remembering.ts';
 export * from './resolv-conf.ts';
 export * from './split-list.ts';

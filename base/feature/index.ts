@@ -10,4 +10,4 @@ export { AuditLog } from './audit-log.ts';
 export { identifyCaller } from './audit-log.ts';
 export { routerSubsystem } from './router.ts';
 export { collectStatus } from './status.ts';
-export type { StoreAge } from './store-age.ts';
+export { noteRefusal, type StoreAge } from './store-age.ts';

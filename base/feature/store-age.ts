@@ -24,12 +24,12 @@ export class StoreAge {
   readonly isAccepted: boolean;
   readonly #marks: string[];
   readonly #acceptFile: string;
-  readonly #refusalFile: string;
+  readonly #runDir: string;
 
   constructor({ stateDir, runDir }: Pick<HostConfig, 'stateDir' | 'runDir'>) {
     this.#marks = [stateDir, runDir].map((folder) => join(folder, MARK_FILE));
     this.#acceptFile = join(stateDir, ACCEPT_FILE);
-    this.#refusalFile = join(runDir, STORE_REFUSAL_FILE);
+    this.#runDir = runDir;
     this.isAccepted = existsSync(this.#acceptFile);
   }
 
@@ -53,17 +53,8 @@ export class StoreAge {
     const error = new HostError('STORE_OUTDATED', `the store has gone back in time: ${sign}`, {
       hint: `the rules in the kernel stay; put the current store.json and its journal back, or accept this store with \`sudo touch ${this.#acceptFile}\`; then start the agent`,
     });
-    this.noteRefusal(error);
+    noteRefusal(this.#runDir, error);
     throw error;
-  }
-
-  /** Saves why the agent cannot use the store, for the commands that find no agent. Never throws. */
-  noteRefusal(error: unknown): void {
-    try {
-      replaceFile(this.#refusalFile, describeError(error), 0o644);
-    } catch {
-      // The agent also prints the reason.
-    }
   }
 
   /** Writes the marks. Never throws, because a mark that is behind does no harm. */
@@ -84,7 +75,17 @@ export class StoreAge {
 
   /** Call it when the restored state is in force. An acceptance holds for one start. */
   settle(): void {
-    for (const file of [this.#acceptFile, this.#refusalFile]) rmSync(file, { force: true });
+    for (const file of [this.#acceptFile, join(this.#runDir, STORE_REFUSAL_FILE)])
+      rmSync(file, { force: true });
+  }
+}
+
+/** Saves why the agent cannot start, for the commands that find no agent. Never throws. */
+export function noteRefusal(runDir: string, error: unknown): void {
+  try {
+    replaceFile(join(runDir, STORE_REFUSAL_FILE), describeError(error), 0o644);
+  } catch {
+    // The agent also prints the reason.
   }
 }
 

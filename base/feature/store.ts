@@ -10,7 +10,7 @@ import { HostError, monotonicClock, STORE_REFUSAL_FILE, type Subsystem } from '.
 import { allocateSpace, lockFolder } from '../kernel/index.ts';
 import { type OpenedStore, openEmbeddedStore, type Store } from '../kvstore/index.ts';
 import { AUDIT_FILE, AuditLog } from './audit-log.ts';
-import { MARK_FILE, StoreAge } from './store-age.ts';
+import { MARK_FILE, noteRefusal, StoreAge } from './store-age.ts';
 import { defineSubsystem, type Feature } from './subsystem.ts';
 
 /** Name of the store's file in the state folder. Its journal is in the same folder. */
@@ -45,7 +45,7 @@ export const storeSubsystem = defineSubsystem({
       const comparisons = [store.comparison, store.diskComparison];
       return { store, storeAge, serve: () => storeAge.settle(), close, comparisons };
     } catch (error) {
-      storeAge.noteRefusal(error);
+      noteRefusal(config.runDir, error);
       await close();
       throw error;
     }

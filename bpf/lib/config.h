@@ -22,7 +22,6 @@ enum config_flag {
 	CONFIG_HOST_POLICY = 64,   /* the policy has rules for the host's firewall (policy/host.h) */
 	CONFIG_HOST_AUDIT = 128,   /* denials by these rules are only logged */
 	CONFIG_EXTERNAL = 256,	   /* services have external addresses (service/external.h) */
-	CONFIG_REPLACING = 512,	   /* some devices may still have the programs of another version */
 	CONFIG_DNS_FILTER = 1024,  /* domains are blocked, so the agent gets all DNS queries (dns/dns-proxy.h) */
 	CONFIG_MIGRATING = 2048,   /* some devices may still have programs that use other maps */
 };

@@ -18,15 +18,6 @@ import {
 
 type Fields = MapLayout['key'];
 
-/**
- * An adjustment of converted entries. It is called with both layouts, and returns a function that changes the `value`
- * of each entry; `former` is the old value. If that function returns false, the entry is left out.
- */
-export type Amendment = (
-  from: MapLayout,
-  to: MapLayout,
-) => (entry: { key: Buffer; value: Buffer; former: Buffer }) => boolean;
-
 /** The offsets of one field in the old and in the new layout, and its size, in bytes. */
 interface Part {
   from: number;
@@ -37,13 +28,6 @@ interface Part {
 /** Map types that differ only in what happens when the map is full. */
 const HASHES: readonly number[] = [MAP_TYPE.hash, MAP_TYPE.lruHash];
 const PADDING = /(^|\.)unused/;
-/** Maps former names of fields to their present ones. */
-const RENAMED: Record<string, string> = {
-  spaces: 'groups',
-  high_asks: 'initiator_high',
-  answers: 'is_reply',
-  on_link: 'path',
-};
 /** The field with the expiry time of a flow. */
 const EXPIRY = { path: 'expires', type: '__u32' } as const;
 
@@ -58,9 +42,8 @@ function wasPadding(fields: Fields, offset: number, size: number): boolean {
   );
 }
 
-/** Identifies a field by its type and its present name. */
 function fieldId({ type, path }: Fields[number]): string {
-  return `${type} ${path.replace(/\w+$/, (name) => RENAMED[name] ?? name)}`;
+  return `${type} ${path}`;
 }
 
 /** How to convert a key or a value: the byte ranges to copy. */
@@ -107,28 +90,27 @@ export class Conversion {
   readonly #expiry: number | undefined;
   readonly #from: BpfMap;
   readonly #to: BpfMap;
-  readonly #amend: ReturnType<Amendment> | undefined;
   readonly #seen = new SeenEntries();
 
-  private constructor(from: BpfMap, to: BpfMap, layouts: [MapLayout, MapLayout], amendment?: Amendment) {
+  private constructor(from: BpfMap, to: BpfMap, layouts: [MapLayout, MapLayout], cleared: string[]) {
     const [oldLayout, newLayout] = layouts;
     this.#from = from;
     this.#to = to;
-    this.#amend = amendment?.(oldLayout, newLayout);
     this.#key = planConversion(oldLayout.key, newLayout.key);
-    this.#value = planConversion(oldLayout.value, newLayout.value);
+    const copied = newLayout.value.filter(({ path }) => !cleared.includes(path));
+    this.#value = planConversion(oldLayout.value, copied);
     this.#expiry = expiryOffset(oldLayout.value) === undefined ? undefined : expiryOffset(newLayout.value);
   }
 
   /**
    * Returns undefined if the entries cannot be converted: the key has a field that the old layout lacks, or one of
-   * the maps has no BTF.
+   * the maps has no BTF. The fields `cleared` of each value are zero.
    */
-  static between(from: BpfMap, to: BpfMap, amendment?: Amendment): Conversion | undefined {
+  static between(from: BpfMap, to: BpfMap, cleared: string[] = []): Conversion | undefined {
     const [oldLayout, newLayout] = [mapLayout(from.fd), mapLayout(to.fd)];
     const isAlike = from.type === to.type || (HASHES.includes(from.type) && HASHES.includes(to.type));
     if (oldLayout === undefined || newLayout === undefined || !isAlike) return undefined;
-    const conversion = new Conversion(from, to, [oldLayout, newLayout], amendment);
+    const conversion = new Conversion(from, to, [oldLayout, newLayout], cleared);
     return conversion.#key.isWhole ? conversion : undefined;
   }
 
@@ -142,7 +124,7 @@ export class Conversion {
   run({ onlyNew }: { onlyNew: boolean }): number {
     let total = 0;
     for (const batch of this.#from.batches()) {
-      const entries = this.#seen.add(batch, this.#from).flatMap((index) => this.#convert(batch, index) ?? []);
+      const entries = this.#seen.add(batch, this.#from).map((index) => this.#convert(batch, index));
       const [keys, values] = [entries.map(({ key }) => key), entries.map(({ value }) => value)];
       if (onlyNew) for (const { key, value } of entries) this.#add(key, value);
       else this.#to.updateBatch(Buffer.concat(keys), Buffer.concat(values), entries.length);
@@ -151,7 +133,7 @@ export class Conversion {
     return total;
   }
 
-  #convert({ keys, values }: MapBatch, index: number): { key: Buffer; value: Buffer } | undefined {
+  #convert({ keys, values }: MapBatch, index: number): { key: Buffer; value: Buffer } {
     const { keySize, valueSpan } = this.#from;
     const former = values.subarray(index * valueSpan, (index + 1) * valueSpan);
     const [key, value] = [zeros(this.#to.keySize), zeros(this.#to.valueSpan)];
@@ -160,7 +142,7 @@ export class Conversion {
     const [from, to] = [valueStride(this.#from), valueStride(this.#to)];
     for (let copy = 0; copy * to < value.length; copy++)
       apply(this.#value, former, copy * from, copy === 0 ? value : value.subarray(copy * to));
-    return this.#amend?.({ key, value, former }) === false ? undefined : { key, value };
+    return { key, value };
   }
 
   /** Writes an entry, unless the new map has one that does not expire earlier, or is full. */

@@ -17,8 +17,6 @@ import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync } fro
 import { join } from 'node:path';
 import { BpfMap, KernelError } from '../../base/kernel/index.ts';
 import { Conversion } from './conversion.ts';
-import type { Amendment } from './conversion.ts';
-import { amendConnection, selectAffinity } from './former-connections.ts';
 
 /**
  * The maps that the constructor copies, before the agent restores its own state. The new agent needs their entries
@@ -54,23 +52,15 @@ const STATE = [
   'weir_turn',
 ] as const;
 
-/**
- * A map whose entries are copied, by default into the new map of the same name. `amendment` corrects each copied entry,
- * or leaves it out.
- */
-interface Copy {
-  from: string;
-  to?: string;
-  amendment?: Amendment;
-}
-
 /** The maps with the state of flows, which the agent cannot rebuild. */
-const FLOWS: readonly Copy[] = [
-  { from: 'weir_ct', amendment: amendConnection },
-  ...['weir_nat', 'weir_balance', 'weir_affinity', 'weir_fragment', 'weir_traffic'].map((from) => ({ from })),
-  // Earlier versions kept the entries for session affinity in weir_balance. This copies those to their own map.
-  { from: 'weir_balance', to: 'weir_affinity', amendment: selectAffinity },
-];
+const FLOWS = ['weir_ct', 'weir_nat', 'weir_balance', 'weir_affinity', 'weir_fragment', 'weir_traffic'];
+
+/**
+ * The fields of each map's values that are not copied. The programs delete an ended connection only if it has a "ticket"
+ * in an eviction queue (bpf/lib/connection/table.h), and the new queues start empty. `serial` 0 means that the entry
+ * has no ticket, and `stamp` 0 sends its next packet to the slow path, which issues one.
+ */
+const CLEARED: Record<string, string[]> = { weir_ct: ['serial', 'stamp'] };
 
 /** A hook with a program of an earlier process. */
 export interface Hook {
@@ -156,9 +146,8 @@ export class MapMigration {
       const old = BpfMap.openPinned(join(folders.maps, name));
       if (old !== undefined) this.#old.set(name, old);
     }
-    const state = STATE.map((from) => ({ from }));
     try {
-      if (!isResumed) copy(this.#conversions(state), { onlyNew: false });
+      if (!isResumed) copy(this.#conversions(STATE), { onlyNew: false });
     } catch (error) {
       this.close();
       throw error;
@@ -238,10 +227,10 @@ export class MapMigration {
     return attached;
   }
 
-  #conversions(copies: readonly Copy[]): Conversion[] {
-    return copies.flatMap(({ from, to = from, amendment }) => {
-      const old = this.#old.get(from);
-      return (old && Conversion.between(old, this.#map(to), amendment)) ?? [];
+  #conversions(names: readonly string[]): Conversion[] {
+    return names.flatMap((name) => {
+      const old = this.#old.get(name);
+      return (old && Conversion.between(old, this.#map(name), CLEARED[name])) ?? [];
     });
   }
 }

@@ -165,14 +165,6 @@ export class DatapathObject {
     return this.#object.map(name);
   }
 
-  /**
-   * Calls `work`, unless it has already succeeded since these programs were loaded. Use it for steps that must follow
-   * an upgrade.
-   */
-  once(name: string, work: () => void): void {
-    this.#object.once(name, work);
-  }
-
   program(name: ProgramName): number {
     return this.#object.program(name);
   }

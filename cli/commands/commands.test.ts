@@ -8,7 +8,7 @@ import { run } from '../program.ts';
 const { fakeAgent, prints, printsJson } = withProgram(run);
 
 const daemon: api.Version = {
-  version: '0.1.0',
+  version: '0.10.0',
   commit: '0123456789ab',
   api: 'v1',
   node: '20.20.2',
@@ -50,7 +50,7 @@ policy-mode   always   file`,
     line: 'version',
     out: `
 Client:   ${readBuild().version} (node ${process.versions.node}, commit ${readBuild().commit})
-Daemon:   0.1.0 (API v1, node 20.20.2, kernel 6.6.1, commit 0123456789ab)`,
+Daemon:   0.10.0 (API v1, node 20.20.2, kernel 6.6.1, commit 0123456789ab)`,
   },
 ]);
 
@@ -69,6 +69,13 @@ test('status exits with 1 if the agent reports a failure', async () => {
   await using agent = await fakeAgent({ 'GET /v1/status': { ...status, state: 'failure' } });
   assert.equal((await agent.weir('status --brief')).code, 1);
   assert.equal((await agent.weir('status -o json')).code, 1);
+});
+
+test('status fails with the advice if an upgrade has left an agent running that is too old', async () => {
+  await using agent = await fakeAgent({ ...ANSWERS, 'GET /v1/version': { ...daemon, version: '0.4.0' } });
+  const { code, out } = await agent.weir('status --brief');
+  assert.equal(code, 1);
+  assert.match(out, /^failure; upgrade: the agent still runs weir 0\.4\.0: reboot, or install 0\.5\.0 and/);
 });
 
 test("prints the agent's error message on one line and exits with 1", async () => {

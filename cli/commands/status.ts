@@ -9,7 +9,7 @@ import {
   table,
   withOutput,
 } from '../../base/command/index.ts';
-import type { api } from '../../base/core/index.ts';
+import { type api, isTooOld, PREVIOUS_RELEASE } from '../../base/core/index.ts';
 import { rethrowWithWaiting } from '../../features/bridges/cli.ts';
 
 interface Options extends OutputOptions {
@@ -37,13 +37,23 @@ function human(status: api.Status, { verbose = false }: Options): string {
   return `${table(undefined, rows)}\n${facts([['Overall', WORD[status.state]]])}`;
 }
 
+/** Adds a failure for an agent that an upgrade has left running, because it is too old to be replaced. */
+function withVersion(status: api.Status, version: string): api.Status {
+  if (!isTooOld(version)) return status;
+  const message = `the agent still runs weir ${version}: reboot, or install ${PREVIOUS_RELEASE} and then this release again`;
+  return { state: 'failure', components: { upgrade: { state: 'failure', message }, ...status.components } };
+}
+
 export function addStatus(program: Command, context: Context): void {
   withOutput(program.command('status'))
     .description('show the health of the agent; exit with 1 if a component has failed')
     .option('--brief', 'print one line')
     .option('-v, --verbose', 'show the details of all components')
     .action(async (options: Options, command: Command) => {
-      const status = await context.client(command).call('getStatus').catch(rethrowWithWaiting);
+      const client = context.client(command);
+      const reported = await client.call('getStatus').catch(rethrowWithWaiting);
+      const daemon = await client.call('getVersion').catch(() => undefined);
+      const status = withVersion(reported, daemon?.version ?? '');
       await show(context.io, options, status, (value) =>
         options.brief === true ? brief(value) : human(value, options),
       );

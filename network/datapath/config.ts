@@ -43,8 +43,6 @@ export function configure(config: Maps['config'], options: DatapathOptions): Por
     natHigh: last,
     flags:
       ((before?.flags ?? 0) & KEPT_FLAGS) |
-      // Devices may still have the programs of another version. `Datapath.commit` clears this flag.
-      ConfigFlag.CONFIG_REPLACING |
       (options.uplinks.length > 0 ? ConfigFlag.CONFIG_NAMED_UPLINKS : 0) |
       (options.audit === true ? ConfigFlag.CONFIG_AUDIT : 0) |
       (options.denyIcmp === true ? ConfigFlag.CONFIG_DENY_ICMP : 0),

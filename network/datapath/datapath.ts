@@ -19,7 +19,7 @@
 import { PromptRepairs, type Repair, cidrContains, Listeners, parseCidr } from '../../base/core/index.ts';
 import { BridgePhase, ConfigFlag, type DatapathObject } from '../../bpf/index.ts';
 import { CidrIdentities, RESERVED } from '../../base/identity/index.ts';
-import { hasFeature, hasIpv6, Netlink, readChains, readSysctl } from '../../base/kernel/index.ts';
+import { hasFeature, hasIpv6, Netlink } from '../../base/kernel/index.ts';
 import { boundAddresses, holdPort, portUser } from '../../base/kernel/index.ts';
 import { hasLocalSegments } from './endpoint/local-segments.ts';
 import { configure, configureFlag, configureHostDevice } from './config.ts';
@@ -45,7 +45,6 @@ import { Hosts } from './overlay/hosts.ts';
 import { Overlay } from './overlay/overlay.ts';
 import type { Tunnel } from './overlay/subnet-routes.ts';
 import { HostRouting } from './stack/host-routing.ts';
-import { closesForwarding } from './stack/forwarding.ts';
 import { Pins } from './pins.ts';
 import { divertedRoutes } from './uplink/diverted-routes.ts';
 import { HOST_DEVICE, HostDevice } from './uplink/host-device.ts';
@@ -61,7 +60,6 @@ import { PublishedPorts } from './service/published-ports.ts';
 import type { PortOwner, PortRequest } from './service/published-ports.ts';
 import type { PublishedPort } from './service/port-table.ts';
 import { uniqueAddresses } from './uplink/choice.ts';
-import { removeFormerRoutes } from './uplink/own-routes.ts';
 import { Uplinks } from './uplink/uplinks.ts';
 
 /** The datapath. Owns the loaded programs and a netlink socket. Traffic continues after `close` and after a crash. */
@@ -114,11 +112,6 @@ export class Datapath {
   readonly #formerPorts: PortRange | undefined;
   #hostTunnels: HostTunnels | undefined;
   #changes: HostChanges | undefined;
-  /**
-   * Whether the previous agent was an old version that enabled `ip_forward` for the whole host. Its routing table 210
-   * shows that.
-   */
-  #followsOldVersion = false;
   #isRestoring = false;
   #isClosed = false;
 
@@ -243,26 +236,12 @@ export class Datapath {
     this.#pins.attachSockets();
     this.repairs.add(this.#pins);
     await this.endpoints.sweep();
-    configureFlag(this.object.maps.config, ConfigFlag.CONFIG_REPLACING, false);
-    this.problems.attempt('remove routing table 210', () => {
-      this.#followsOldVersion = removeFormerRoutes(this.netlink);
-    });
     this.ports.sweep();
     this.balancer.sweep();
     // Each address is looked up during the sweep, so that the connections of endpoints created meanwhile stay.
     const isLive = (address: string): boolean =>
       isForeign(this.#options.mesh, address) || this.endpoints.hasAddress(address);
     void this.#sweeps.run((address) => this.#isInWeirNetwork(address) && !isLive(address));
-  }
-
-  /**
-   * Whether the host forwards any packet, like a router, because an old version of weir has enabled `ip_forward` and no
-   * firewall chain drops forwarded packets by default. `weir status` warns about that.
-   */
-  isLeftOpen(): boolean {
-    return (
-      this.#followsOldVersion && readSysctl('net.ipv4.ip_forward') === '1' && !closesForwarding(readChains())
-    );
   }
 
   /** Whether policy denials of all endpoints are only logged. */

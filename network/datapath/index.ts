@@ -21,7 +21,6 @@ export type { GatewayMode, Outside } from './network/subnet-options.ts';
 export { Ipcache, ipcacheKeyText as prefixText } from './policy/ipcache.ts';
 export { ChecksumGuard } from './policy/checksum-guard.ts';
 export { Claims } from './policy/claims.ts';
-export { changeEach, ContainerInterfaces } from './policy/container-interfaces.ts';
 export type { NodeAddress } from './policy/ipcache.ts';
 export { MapComparison } from './map-comparison.ts';
 export { ConnectorDevice } from './proxy/connector-device.ts';

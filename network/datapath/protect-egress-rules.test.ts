@@ -4,7 +4,6 @@ import { type PromptComparison, Listeners, silentLog } from '../../base/core/ind
 import type { Datapath } from './datapath.ts';
 import type { Endpoint, Owner } from './endpoint/endpoint.ts';
 import type { ChecksumGuard } from './policy/checksum-guard.ts';
-import type { ContainerInterfaces } from './policy/container-interfaces.ts';
 import { committed, parsed } from './policy/enforcement.test-support.ts';
 import { protectEgressRules } from './protect-egress-rules.ts';
 import { HostProblems } from './uplink/host-problems.ts';
@@ -25,12 +24,8 @@ class FakeGuard {
   }
 }
 
-/** The endpoints have the devices 1, 2 and so on; 0 is one without an owner. An earlier process has guarded `guarded`. */
-function setUp(
-  t: TestContext,
-  identities: number[],
-  { guarded = [] as number[], stuck = new Set<number>(), isBridged = false } = {},
-) {
+/** The endpoints have the devices 1, 2 and so on; 0 is one without an owner. */
+function setUp(t: TestContext, identities: number[], { isBridged = false } = {}) {
   const { enforcement } = committed(t);
   enforcement.addIdentity(RESTRICTED, ['container:weir.egress=none']);
   enforcement.addIdentity(OPEN, []);
@@ -39,8 +34,7 @@ function setUp(
     endpoints.push({ ifindex: endpoints.length, isBridged, owner: { identity } as Owner } as Endpoint);
   identities.forEach(add);
   const [guard, problems] = [new FakeGuard(), new HostProblems(silentLog)];
-  guard.devices = guarded;
-  const [parts, offloaded] = [[] as PromptComparison[], [] as number[]];
+  const parts: PromptComparison[] = [];
   const events = { onRemoving: new Listeners(), onActivated: new Listeners<[], Promise<void>>() };
   const list = t.mock.fn(() => endpoints);
   const withIdentity = (wanted: number[]): Endpoint[] =>
@@ -49,20 +43,12 @@ function setUp(
     ...{ enforcement, problems, ...events },
     ...{ endpoints: { list, withIdentity }, repairs: { add: (part: PromptComparison) => parts.push(part) } },
   };
-  const restoreOffload = ({ ifindex }: Endpoint): void => {
-    if (stuck.has(ifindex)) throw new Error(`stuck ${ifindex}`);
-    offloaded.push(ifindex);
-  };
-  protectEgressRules(
-    datapath as Datapath,
-    guard as object as ChecksumGuard,
-    { restoreOffload } as ContainerInterfaces,
-  );
+  protectEgressRules(datapath as Datapath, guard as object as ChecksumGuard);
   const activate = (...added: number[]): Promise<unknown> => (
     added.forEach(add),
     Promise.all(events.onActivated.emit())
   );
-  return { enforcement, endpoints, guard, problems, parts, offloaded, activate, list, ...events };
+  return { enforcement, endpoints, guard, problems, parts, activate, list, ...events };
 }
 
 test('exactly the containers with egress rules are guarded, as they start and end and as the policy changes', async (t) => {
@@ -104,17 +90,7 @@ test('a broken guard keeps only new containers with egress rules from starting, 
   assert.deepEqual([problems.list(), guard.devices], [[], [1, 3, 4]]);
 });
 
-test('containers that an earlier version has protected get their offload back once, also if that fails for one', async (t) => {
-  const stuck = new Set([1]);
-  const identities = [RESTRICTED, RESTRICTED, RESTRICTED, OPEN];
-  const { offloaded, problems, activate } = setUp(t, identities, { guarded: [3], stuck });
-  assert.deepEqual([offloaded, problems.list()], [[2], [`${PROBLEM}: stuck 1`]]);
-  stuck.clear();
-  await activate(RESTRICTED);
-  assert.deepEqual([offloaded, problems.list()], [[2, 1], []]);
-});
-
-test('a container on a bridge is guarded, and keeps its own setting of checksum offload', (t) => {
-  const { guard, offloaded } = setUp(t, [RESTRICTED], { isBridged: true });
-  assert.deepEqual([guard.devices, offloaded], [[1], []]);
+test('a container on a bridge is guarded', (t) => {
+  const { guard } = setUp(t, [RESTRICTED], { isBridged: true });
+  assert.deepEqual(guard.devices, [1]);
 });

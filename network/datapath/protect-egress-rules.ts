@@ -10,30 +10,14 @@
 import type { Datapath } from './datapath.ts';
 import type { Endpoint } from './endpoint/endpoint.ts';
 import type { ChecksumGuard } from './policy/checksum-guard.ts';
-import { changeEach, type ContainerInterfaces } from './policy/container-interfaces.ts';
 
 /** Protects egress rules against raw sockets. Call it once, after `Datapath.commit`. */
-export function protectEgressRules(
-  datapath: Datapath,
-  checksumGuard: ChecksumGuard,
-  interfaces: ContainerInterfaces,
-): void {
+export function protectEgressRules(datapath: Datapath, checksumGuard: ChecksumGuard): void {
   const { endpoints, enforcement, problems, repairs } = datapath;
   const withEgressRules = (): Endpoint[] => endpoints.withIdentity(enforcement.restricted());
   const isGuarded = ({ ifindex }: Endpoint): boolean => checksumGuard.has(ifindex);
   const guard = (): void => checksumGuard.guard(withEgressRules().map(({ ifindex }) => ifindex));
-  // Earlier versions had no guard, and turned off checksum offload in containers with egress rules instead. It is
-  // turned on again in these containers only. All others keep their own setting.
-  const withoutOffload = new Set(withEgressRules().filter((each) => !each.isBridged && !isGuarded(each)));
-  const restoreOffload = (endpoint: Endpoint): void => {
-    interfaces.restoreOffload(endpoint);
-    withoutOffload.delete(endpoint);
-  };
-  const update = (): void =>
-    problems.attempt('protect egress rules against raw sockets', () => {
-      guard();
-      changeEach(withoutOffload, restoreOffload);
-    });
+  const update = (): void => problems.attempt('protect egress rules against raw sockets', guard);
   update();
   enforcement.onApplied.add(update);
   datapath.onRemoving.add(() => queueMicrotask(update)); // The update runs after the endpoint is gone.

@@ -91,13 +91,6 @@ function uplink(datapath: Datapath): api.Component {
  * when a floating address, a service's address that moves between hosts, comes to this host.
  */
 function firewall(datapath: Datapath): api.Component {
-  if (datapath.isLeftOpen()) {
-    const fix = 'unless it is meant to be a router, run `iptables -P FORWARD DROP` or reboot';
-    return {
-      state: 'warning',
-      message: `the previous version of weir may have made this host forward all packets: ${fix}`,
-    };
-  }
   const hasFloating = datapath.floating.list().length > 0;
   const status = hostRoutingStatus(
     datapath.hostRouting,

@@ -102,7 +102,7 @@ export const datapathSubsystem = defineSubsystem({
       });
     // The previous agent may still hold the datapath's lock for a moment.
     const datapath: Datapath = await afterPredecessor(open);
-    noteReservedPorts(config.masqueradePorts, config.runDir);
+    noteReservedPorts(config.runDir);
     followChanges(datapath, inputs);
     const status = datapathChecks(datapath, enlargedMaps);
     const comparisons = hostRulesComparisons(datapath.hostRouting, () =>

@@ -7,18 +7,12 @@
  * be opened before this one, or its entries are removed.
  */
 import { defineSubsystem } from '../../base/feature/index.ts';
-import {
-  changeEach,
-  ContainerInterfaces,
-  type Datapath,
-  MapComparison,
-  protectEgressRules,
-} from '../datapath/index.ts';
+import { MapComparison, protectEgressRules } from '../datapath/index.ts';
 import { extensionsSubsystem } from '../extensions.ts';
 import { checksumGuardSubsystem } from './datapath-parts.ts';
 import { datapathSubsystem } from './datapath.ts';
 import { policyLabelsSubsystem } from './declared-rules.ts';
-import { endpointsSubsystem, runtimeSubsystem } from './endpoints.ts';
+import { endpointsSubsystem } from './endpoints.ts';
 import { policySubsystem } from './policy.ts';
 import { servicesSubsystem } from './services.ts';
 
@@ -31,11 +25,10 @@ export const enforcementSubsystem = defineSubsystem({
     checksumGuardSubsystem,
     policySubsystem,
     servicesSubsystem,
-    runtimeSubsystem,
     endpointsSubsystem,
   ],
   open: (inputs) => {
-    const { policyLabels, datapath, policy, revisions, services, runtime, endpoints, sourceClaims } = inputs;
+    const { policyLabels, datapath, policy, revisions, services, endpoints, sourceClaims } = inputs;
     const maps = new MapComparison(() => datapath.enforcement.refresh());
     const restore = async (): Promise<void> => {
       await services.open();
@@ -43,12 +36,7 @@ export const enforcementSubsystem = defineSubsystem({
       for (const step of inputs.extensions.beforeCommit) await step();
       await datapath.commit();
       maps.start(datapath.object.maps);
-      const interfaces = new ContainerInterfaces(({ addresses: [address = ''] }) => {
-        const sandbox = endpoints.sandboxOf(address);
-        return sandbox === undefined ? undefined : runtime.namespaceOf(sandbox);
-      });
-      protectEgressRules(datapath, inputs.checksumGuard, interfaces);
-      renewNeighbours(datapath, interfaces);
+      protectEgressRules(datapath, inputs.checksumGuard);
       revisions.add(datapath.policyMap.generation, policy.revision, datapath.enforcement.rules);
 
       policyLabels.onNames.add((names) => endpoints.updateNames(names));
@@ -56,19 +44,6 @@ export const enforcementSubsystem = defineSubsystem({
     return { restore, comparisons: [maps] };
   },
 });
-
-/**
- * Removes the neighbour (ARP and NDP) entries that earlier versions of weir have left in running containers. Only
- * another build can have left them, so a restart of the same build skips this.
- */
-function renewNeighbours({ endpoints, object, problems }: Datapath, interfaces: ContainerInterfaces): void {
-  problems.attempt('renew the neighbours of containers', () => {
-    const active = endpoints.list().filter(({ owner, isBridged }) => owner !== undefined && !isBridged);
-    object.once('neighbours', () =>
-      changeEach(active, (endpoint) => interfaces.forgetFormerNeighbours(endpoint)),
-    );
-  });
-}
 
 /**
  * Marks the point in the agent's start from which containers can start and stop. It does nothing itself. Subsystems

@@ -135,17 +135,13 @@ test('pinned programs are used again if their code and their maps are the same',
   assert.equal(readdirSync(programPins).length, 1, 'former programs are unloaded');
 });
 
-test('pinned programs are used again only with the same shared map, and work is done once for them', () => {
+test('pinned programs are used again only with the same shared map', () => {
   using folder = scratchBpffs();
   const owners = [1, 2].map(() => BpfObject.load(COUNTER, { name: 'owner' }));
-  const done: string[] = [];
   const idWith = (owner: number, name: string): number => {
     const sharedMaps = { weir_seen: owners[owner]!.map('weir_seen') };
     const object = BpfObject.load(COUNTER, { name, sharedMaps, programPins: `${folder.path}/programs` });
     testRun(object.program('count'), { data: frame, context: { mark: 5 } });
-    for (let times = 0; times < 2; times++)
-      assert.throws(() => object.once('failing', () => assert.fail('it fails')), /it fails/);
-    object.once('work', () => void done.push(name));
     const id = programId(object.program('count'));
     object.close();
     return id;
@@ -153,7 +149,6 @@ test('pinned programs are used again only with the same shared map, and work is 
   const first = idWith(0, 'first');
   assert.equal(idWith(0, 'again'), first);
   assert.notEqual(idWith(1, 'other'), first);
-  assert.deepEqual(done, ['first', 'other']);
   assert.deepEqual(
     owners.map((owner) => owner.map('weir_seen').lookup(key(5))?.readBigUInt64LE()),
     [2n, 1n],

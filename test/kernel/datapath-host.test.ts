@@ -273,22 +273,6 @@ test('restores devices, routes and addresses that were removed', async () => {
   await datapath.close();
 });
 
-test('removes the routing table and the rules of a released version, and detects a host that it left open', async () => {
-  using bpffs = loadedBpffs();
-  const before = [netlink.rules(4), netlink.rules(6)];
-  for (const family of [4, 6] as const) netlink.addRule({ family, priority: 32_000, table: 210 });
-  netlink.addRoute({ destination: '10.210.0.0/24', type: 'unreachable', table: 210 });
-  const datapath = await rig.startDatapath(bpffs.path);
-  writeSysctl('net.ipv4.ip_forward', '1');
-  assert.ok(datapath.isLeftOpen());
-  spawnSync('iptables', ['-P', 'FORWARD', 'DROP']);
-  assert.ok(!datapath.isLeftOpen());
-  spawnSync('iptables', ['-P', 'FORWARD', 'ACCEPT']);
-  await datapath.close();
-  assert.deepEqual([netlink.rules(4), netlink.rules(6)], before);
-  assert.deepEqual(netlink.routes(210), []);
-});
-
 test('refuses a second agent before changing anything', async () => {
   using bpffs = loadedBpffs();
   const datapath = await rig.startDatapath(bpffs.path);

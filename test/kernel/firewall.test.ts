@@ -340,7 +340,7 @@ test('the setting kernel means the default, and the cleanup removes all rules', 
   sh(`nft 'add table inet weir; add chain inet weir forward'`);
   datapath = await rig.startDatapath(bpffs.path, { hostRouting: 'kernel' });
   assert.ok(usesStack());
-  assert.doesNotMatch(listed('tables'), /inet weir/, 'the table of an earlier release');
+  assert.doesNotMatch(listed('tables'), /inet weir/, 'the table from a rule set that was saved under 0.1.0');
   await datapath.close();
   for (const command of COMMANDS) assert.match(sh(`${command} -w -S`), /-j WEIR-FORWARD/, command);
   const netlink = Netlink.open();

@@ -20,8 +20,6 @@ const FORMER_FIELDS = {
 };
 /** The shares count tickets of queues, which start empty. */
 const NOT_COPIED = ['weir_share'];
-/** A field of struct ct_key, under its former name. */
-const RENAMED = ['initiator_high', 'high_asks'] as const;
 
 /** Returns the compiled object of the former version. */
 export function formerObject(): Buffer {
@@ -36,9 +34,6 @@ export function formerObject(): Buffer {
       if (path === undefined) throw new Error(`no header has ${struct}`);
       const text = readFileSync(path, 'utf8');
       writeFileSync(path, text.replace(struct, `${struct}\n${fields}`));
-    }
-    for (const header of headers) {
-      writeFileSync(header, readFileSync(header, 'utf8').replaceAll(...RENAMED));
     }
     const output = join(folder, 'former.o');
     const triplet = process.arch === 'arm64' ? 'aarch64-linux-gnu' : 'x86_64-linux-gnu';

@@ -165,19 +165,6 @@ test('a key can have a new field in place of padding', () => {
   });
 });
 
-test('a renamed field keeps its value, in keys and in nested structs', () => {
-  const former = { key: '__u8 high_asks; __u8 unused[3];', value: 'struct { __u16 spaces[2]; } endpoint;' };
-  const next = {
-    key: '__u8 unused[3]; __u8 initiator_high;',
-    value: 'struct { __u16 groups[2]; } endpoint;',
-  };
-  withBoth(former, next, (from, to) => {
-    from.update(Buffer.from('01000000', 'hex'), Buffer.from('02000300', 'hex'));
-    Conversion.between(from, to)!.run({ onlyNew: false });
-    assert.equal(to.lookup(Buffer.from('00000001', 'hex'))?.toString('hex'), '02000300');
-  });
-});
-
 test('converts the values of each CPU', () => {
   const type = 'PERCPU_ARRAY';
   withBoth(
@@ -227,16 +214,12 @@ test('entries that do not fit are left out with onlyNew, and are an error withou
   });
 });
 
-test('entries with equal values are all copied, except those that an amendment refuses', () => {
-  withBoth(PLAIN, PLAIN, (from, to) => {
-    for (const id of [1, 2, 3]) from.update(Buffer.alloc(4, id), Buffer.alloc(8));
-    Conversion.between(
-      from,
-      to,
-      () =>
-        ({ key }) =>
-          key[0] !== 2,
-    )!.run({ onlyNew: false });
-    assert.deepEqual(new Set(Array.from(to.keys(), (key) => key[0])), new Set([1, 3]));
+test('entries with equal values are all copied, without the fields that are to be cleared', () => {
+  const layout = { ...PLAIN, value: '__u32 serial; __u32 kept;' };
+  withBoth(layout, layout, (from, to) => {
+    for (const id of [1, 2]) from.update(Buffer.alloc(4, id), Buffer.alloc(8, 7));
+    Conversion.between(from, to, ['serial'])!.run({ onlyNew: false });
+    for (const id of [1, 2])
+      assert.deepEqual(to.lookup(Buffer.alloc(4, id)), Buffer.of(0, 0, 0, 0, 7, 7, 7, 7));
   });
 });

@@ -34,15 +34,3 @@ test.long('packets of every size arrive between containers and host', ['app'], a
     await host.run(['busybox', ...ping(server)]);
   }
 });
-
-test.long('the device of a container of an earlier version gets the present MTU', ['app'], async (host) => {
-  await create(host, 'app');
-  const address = await start(host, 'client', { network: 'app' });
-  const [, device = ''] = /dev (\S+)/.exec(await host.run(['ip', 'route', 'get', address])) ?? [];
-  await host.killAgent();
-  await host.run(['ip', 'link', 'set', device, 'mtu', '9000', 'gso_max_segs', '44']);
-  await host.agent();
-  await until('the device has the MTU', async () =>
-    (await host.run(['ip', 'link', 'show', device])).includes('mtu 16456'),
-  );
-});

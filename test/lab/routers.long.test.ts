@@ -168,46 +168,23 @@ onBoth('pods of two nodes reach each other by routes via the nodes', async (host
   if (isWeir) await setPolicy(host, []);
 });
 
-tests.test(
-  'a new agent removes cached neighbours that hide the next hop, as earlier versions left them',
-  async (host) => {
-    await host.docker('network', 'create', ...DRIVERS, 'former');
-    const router = await start(host, 'router', {
-      network: 'former',
-      labels: [`weir.sources=${WORLD}`],
-      flags: ADMIN,
-    });
-    await shell(host, 'router', `ip addr add ${WORLD}/32 dev lo`);
-    await start(host, 'client', { network: 'former', flags: ADMIN });
-    await answers(host, 'client', WORLD, 'world');
-    const [, gatewayMac = ''] = /lladdr (\S+)/.exec(await beside(host, 'client', 'ip', '-4', 'neigh')) ?? [];
-    await shell(host, 'client', `ip route add ${WORLD} via ${router}`);
-    // in this state, the kernel does not ask again by itself
-    await beside(
-      host,
-      'client',
-      'ip',
-      'neigh',
-      'replace',
-      router,
-      'lladdr',
-      gatewayMac,
-      'dev',
-      'eth0',
-      'nud',
-      'noarp',
-    );
-    assert.equal(await page(host, 'client', WORLD), 'world');
-    await host.killAgent();
-    await host.run(['rm', '-r', '/sys/fs/bpf/weir/programs']); // an earlier version has not loaded these
-    await host.agent();
-    assert.equal(await page(host, 'client', WORLD), 'router');
+tests.test('the label weir.sources of an image has no effect', async (host) => {
+  await host.docker('network', 'create', ...DRIVERS, 'images');
+  const router = await start(host, 'router', {
+    network: 'images',
+    labels: [`weir.sources=${WORLD}`],
+    flags: ADMIN,
+  });
+  await shell(host, 'router', `ip addr add ${WORLD}/32 dev lo`);
+  await start(host, 'client', { network: 'images', flags: ADMIN });
+  await answers(host, 'client', WORLD, 'world');
+  await shell(host, 'client', `ip route add ${WORLD} via ${router}`);
+  assert.equal(await page(host, 'client', WORLD), 'router');
 
-    await host.docker('commit', '-c', `LABEL weir.sources=${WORLD}`, 'client', `${IMAGE}-labelled`);
-    await host.docker('run', '-d', '--name', 'image', '--network', 'former', ...ADMIN, `${IMAGE}-labelled`);
-    await shell(host, 'image', `ip addr add ${WORLD}/32 dev lo`);
-    await shell(host, 'client', `ip route replace ${WORLD} via ${await addressOf(host, 'image', 'former')}`);
-    assert.equal(await page(host, 'client', WORLD), '', 'the label of an image has no effect');
-    await dropped(host, 'weir.sources');
-  },
-);
+  await host.docker('commit', '-c', `LABEL weir.sources=${WORLD}`, 'client', `${IMAGE}-labelled`);
+  await host.docker('run', '-d', '--name', 'image', '--network', 'images', ...ADMIN, `${IMAGE}-labelled`);
+  await shell(host, 'image', `ip addr add ${WORLD}/32 dev lo`);
+  await shell(host, 'client', `ip route replace ${WORLD} via ${await addressOf(host, 'image', 'images')}`);
+  assert.equal(await page(host, 'client', WORLD), '', 'the label of an image has no effect');
+  await dropped(host, 'weir.sources');
+});

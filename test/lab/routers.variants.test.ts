@@ -15,7 +15,6 @@ const RECEIVER = `for (const port of [${ALLOWED}, ${DENIED}])
   require('dgram').createSocket('udp4').on('message', () => console.log(port)).bind(port, () => console.log('bound'))`;
 const TO_ALLOWED = { toEntities: ['world'], toPorts: [{ ports: [{ port: `${ALLOWED}`, protocol: 'UDP' }] }] };
 const BOX_RULES = [{ endpointSelector: { matchLabels: { role: 'box' } }, egress: [TO_ALLOWED] }];
-const GUARDED = '/sys/fs/bpf/weir/maps/weir_checksum';
 
 /** Returns the index of the host's end of a container's veth pair. */
 async function ifindexOf(host: LabHost, container: string): Promise<number> {
@@ -107,15 +106,5 @@ tests.test(
     await host.weir('status'); // answered after the repair has ended
     await host.killAgent();
     assert.deepEqual(await send('late'), [ALLOWED], 'without the agent');
-
-    // a container that has chosen this itself, and one as an earlier version has left it
-    for (const name of ['early', 'late']) await beside(host, name, 'ethtool', '-K', 'eth0', 'tx', 'off');
-    const key = Buffer.alloc(4);
-    key.writeUInt32LE(await ifindexOf(host, 'late'));
-    await host.run(['bpftool', 'map', 'delete', 'pinned', GUARDED, 'key', ...Array.from(key, String)]);
-    await host.agent();
-    assert.equal(await hasOffload(host, 'late'), true, 'offload returns with the upgrade');
-    assert.equal(await hasOffload(host, 'early'), false, 'but not with each start');
-    assert.deepEqual(await send('late'), [ALLOWED], 'after the upgrade');
   },
 );

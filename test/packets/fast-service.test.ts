@@ -1,6 +1,6 @@
 /** Connections to a service with a backend on this host use the fast path, with the results of the slow path. */
 import assert from 'node:assert/strict';
-import { ConfigFlag, type CtEntry } from '../../bpf/index.ts';
+import type { CtEntry } from '../../bpf/index.ts';
 import { CASTS } from '../support/cast.ts';
 import type { Packet } from '../support/packet.ts';
 import { balance, serviceAddress } from './balanced.ts';
@@ -105,18 +105,6 @@ for (const cast of CASTS) {
           assert.deepEqual(new Set([low.ifindex, high.ifindex]), new Set(devices));
           keepsBackendAsLongAsConnection(rig);
         },
-      },
-      {
-        name: 'a connection to a service has no ends while programs of another version may run',
-        where: leaving(db),
-        given: (rig) => {
-          rig.configure({ flags: rig.maps.config.get(0)!.flags | ConfigFlag.CONFIG_REPLACING });
-          opened(rig);
-        },
-        packet: reply,
-        verdict: 'redirect',
-        becomes: outside(reply),
-        check: (rig) => assert.deepEqual([connection(rig).low.ifindex, connection(rig).high.ifindex], [0, 0]),
       },
       {
         ...midway,

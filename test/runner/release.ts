@@ -3,8 +3,8 @@ import { git } from './changes.ts';
 import { type Context, isNamed, MODES, requirePeer, runWithDockerd, runWithPlugin } from './modes.ts';
 import { compiledPath } from './test-files.ts';
 
-/** The commit of the last release. It also has a row in test/peers.txt. */
-const LAST_RELEASE = '5d44c1eb';
+/** The commit of the last release. It also has a row in test/peers.txt, and `PREVIOUS_RELEASE` is its version. */
+const LAST_RELEASE = '9e541de7';
 
 function only(context: Context, ...names: string[]): Context {
   return { ...context, files: context.files.filter((file) => isNamed(file, ...names)) };
@@ -36,7 +36,7 @@ const STEPS: Record<string, (context: Context) => Promise<unknown>> = {
   node: ({ runner, command }) =>
     runner.step("tests with this machine's Node.js", ['scripts/test', '--node', '--resume', command.word]),
   long: MODES.long,
-  upgrade: (context) => MODES.long(only(context, 'rolling-upgrade', 'rolling-upgrade-older')),
+  upgrade: (context) => MODES.long(only(context, 'rolling-upgrade')),
   'dockerd-26': (context) => runWithDockerd(context, '26'),
   'dockerd-28': (context) => runWithDockerd(context, '28'),
   // The next two steps run the long files with tests that the step `long` skips.

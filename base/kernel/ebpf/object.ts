@@ -211,16 +211,6 @@ export class BpfObject {
     return fd;
   }
 
-  /**
-   * Runs a one-time setup: calls `work`, unless it has succeeded under this name since the pinned programs were loaded, in
-   * any process.
-   */
-  once(name: string, work: () => void): void {
-    if (this.#pins?.hasMark(name) === true) return;
-    work();
-    this.#pins?.mark(name);
-  }
-
   close(): void {
     this.#maps.clear();
     this.#programs.clear();

@@ -8,11 +8,11 @@
  * agent finds no pins, and loads the programs again.
  */
 import { createHash, type Hash } from 'node:crypto';
-import { existsSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from '../failure.ts';
 import { libbpf } from './libbpf.ts';
-import { closeFd, makeFolders, openPinned, pinObject } from './pin.ts';
+import { closeFd, openPinned, pinObject } from './pin.ts';
 
 export interface ProgramPinsOptions {
   /** Folder for the programs in a bpffs. It contains nothing else. */
@@ -95,18 +95,6 @@ export class ProgramPins {
   /** Opens one more program. Returns undefined if it is not pinned. */
   open(name: string): number | undefined {
     return openPinned(join(this.#subfolder, name), 'program');
-  }
-
-  /**
-   * Records that a named one-time setup is done, for as long as the programs stay pinned (`BpfObject.once`). The mark is a
-   * folder, because a bpffs has no ordinary files.
-   */
-  mark(name: string): void {
-    makeFolders(join(this.#subfolder, 'marks', name));
-  }
-
-  hasMark(name: string): boolean {
-    return existsSync(join(this.#subfolder, 'marks', name));
   }
 
   /** Sets `#subfolder` from the hash of the code and of the maps' present IDs. */

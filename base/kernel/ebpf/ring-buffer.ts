@@ -28,7 +28,7 @@ const LENGTH = 0x3fff_ffff;
 const HEADER = 8;
 /** Number of records after which `consume` frees their space in the ring. */
 const FREE_AFTER = 64;
-/** Time between reads of an empty ring. Programs of an earlier version do not wake the reader. */
+/** Time between reads of an empty ring. */
 const IDLE_MS = 1_000;
 
 interface Mapping {

@@ -175,8 +175,7 @@ static __always_inline bool ct_is_stacked(const struct ct_entry *entry, const st
 /*
  * Whether a TCP connection leads from a container of this host, through a service's address, to a backend in another
  * container of this host, with one IP version and without L7 rules. This is the only translation that the fast path
- * does. It returns false during an upgrade (CONFIG_REPLACING), because the fast path of an earlier version would
- * forward the replies untranslated.
+ * does.
  */
 static __always_inline bool ct_is_balanced_here(const struct ct_entry *entry, const struct context *context)
 {
@@ -185,7 +184,7 @@ static __always_inline bool ct_is_balanced_here(const struct ct_entry *entry, co
 	return entry->is_virtual && entry->backend && entry->source_endpoint && entry->destination_endpoint &&
 	       !(entry->egress_set | entry->ingress_set) && tuple->protocol == IPPROTO_TCP &&
 	       context->source.container != context->destination.container &&
-	       addr_is4(&tuple->source) == addr_is4(&tuple->destination) && !(context->config.flags & CONFIG_REPLACING);
+	       addr_is4(&tuple->source) == addr_is4(&tuple->destination);
 }
 
 /*

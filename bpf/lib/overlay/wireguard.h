@@ -69,9 +69,9 @@ struct wireguard_header6 {
 
 /*
  * Returns the tag of an identity. The tag's low byte is sent as the TTL, and its high byte as the TOS without the ECN
- * bits, or as the end of the flow label: version 0.2.0 ignores these fields, and segmentation copies them. The high
- * byte is never 0, which stands for no tag. The tag is this short because a further header field would lower the MTU of
- * running containers. So one in 16,128 changes of identity keeps its tag, and is not detected.
+ * bits, or as the end of the flow label: segmentation copies these fields. The high byte is never 0, which stands for
+ * no tag. The tag is this short because a further header field would lower the MTU of running containers. So one in
+ * 16,128 changes of identity keeps its tag, and is not detected.
  */
 static __always_inline __u32 tag_of(__u32 identity)
 {

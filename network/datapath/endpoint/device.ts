@@ -16,7 +16,7 @@ import type { HostDevice } from '../uplink/host-device.ts';
 import type { HostProblems } from '../uplink/host-problems.ts';
 import { containerRoutes, ROUTE_METRIC } from '../uplink/own-routes.ts';
 import { enableForwarding, isForwardingDisabled } from './forwarding.ts';
-import { HOST_MTU, LOCAL_GSO, MAX_MTU, localSegments } from './local-segments.ts';
+import { MAX_MTU, localSegments } from './local-segments.ts';
 
 const FAMILIES: readonly Family[] = [4, 6];
 /** Up to this number of links, looking up each one is faster than listing all. */
@@ -194,8 +194,6 @@ export class EndpointDevices {
       const link = links.get(ifindex);
       const isOpen = link?.up === true && addresses.every((address) => isReached(address, ifindex));
       if (link !== undefined && !(isOpen && hasSources(config))) this.open(config);
-      // An earlier version created this device with a smaller MTU, but new routes in its container get the current one.
-      if (link?.gsoSegments === LOCAL_GSO.segments && link.mtu < HOST_MTU) netlink.setMtu(ifindex, HOST_MTU);
     }
     return configs.flatMap(({ ifindex }) => links.get(ifindex)?.name ?? []);
   }

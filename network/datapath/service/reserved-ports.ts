@@ -60,16 +60,11 @@ export function reservePorts(range: PortRange, before?: PortRange): void {
 }
 
 /** Saves the ports that other programs have reserved, once for each boot. */
-export function noteReservedPorts(range: PortRange, runDir: string): void {
+export function noteReservedPorts(runDir: string): void {
   const [file, present] = [join(runDir, FORMER_FILE), readSysctl(RESERVED_PORTS) ?? ''];
   if (existsSync(file)) return;
-  // Version 0.2.0 reserved the range without saving the earlier list.
-  const hasRange = present.split(',').some((text) => {
-    const [first = 0, last = first] = text.split('-').map(Number);
-    return first <= range.first && last >= range.last;
-  });
   makeSocketFolder(file);
-  writeFileSync(file, hasRange ? withoutRange(present, range).join(',') : present);
+  writeFileSync(file, present);
 }
 
 /**

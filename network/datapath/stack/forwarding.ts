@@ -73,11 +73,6 @@ export function removeStackRules(chains: readonly Chain[]): string[] {
   return [...settings.map((setting) => `${setting} set to 0`), ...new Set(removed)];
 }
 
-/** Whether a chain drops forwarded IPv4 packets by default. */
-export function closesForwarding(chains: readonly Chain[]): boolean {
-  return chains.some(({ family, hook, drops }) => family !== 'ip6' && hook === 'forward' && drops);
-}
-
 /** Returns the devices whose IPv4 packets the host does not forward. dockerd enables forwarding when it starts. */
 export function unforwardedDevices(names: readonly string[]): string[] {
   return names.filter((name) => ipv4ForwardingSetting(name) === '0');

@@ -416,7 +416,7 @@ export class HostRouting {
     if (facts.closesIpv6) enableIpv6Forwarding();
     enableIpv4Forwarding(facts.closesIpv4From);
     const isChanged = this.#stale.follow(published.frontends);
-    // Until `takeOver` is done, programs of an earlier release may still translate connections that netfilter has not.
+    // Until `takeOver` is done, the programs of direct host routing may still translate connections that netfilter has not.
     const isBeforeTakeOver = this.#flags !== STACK_FLAGS;
     if (wasDamaged) this.#stale.sweepAll((connection) => isBeforeTakeOver || keepsAddress(connection, facts));
     if (wasDamaged || isChanged) this.#cleanupTask?.wake();

@@ -111,8 +111,8 @@ export class OwnTables {
 }
 
 /**
- * Removes weir's tables of these families. Old releases (0.1.0, up to commit a5d2c4af) had one of the family `inet`.
- * Idempotent.
+ * Removes weir's tables of these families. A rule set that was saved under weir 0.1.0 brings one of the family `inet`
+ * back at each boot. Idempotent.
  */
 export function removeTables(chains: readonly Chain[], families: readonly Chain['family'][]): void {
   for (const family of families)

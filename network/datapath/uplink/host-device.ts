@@ -18,7 +18,7 @@ import { setSubnetRoutes } from '../overlay/subnet-routes.ts';
 import type { Tunnel } from '../overlay/subnet-routes.ts';
 import { removeStackRules } from '../stack/forwarding.ts';
 import type { HostProblems } from './host-problems.ts';
-import { containerRoutes, isOwnRoute, removeFormerRoutes, RESERVING_METRIC } from './own-routes.ts';
+import { containerRoutes, isOwnRoute, RESERVING_METRIC } from './own-routes.ts';
 
 export const HOST_DEVICE = 'weir0';
 /**
@@ -149,7 +149,7 @@ function reserveSubnets(netlink: Netlink, wanted: ReadonlySet<string>): void {
 
 /** Removes everything that `setUp` created, the firewall rules and the tc filters. Resolves to a line for each change. */
 export async function tearDownHost(netlink: Netlink): Promise<string[]> {
-  const lines = removeFormerRoutes(netlink) ? ['routing table 210 and its rules removed'] : [];
+  const lines: string[] = [];
   const routes = containerRoutes(netlink);
   for (const route of routes) netlink.deleteRoute(route);
   if (routes.length > 0) lines.push('routes to the subnets of containers removed');
