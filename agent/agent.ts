@@ -6,7 +6,7 @@
  * Docker.
  */
 import { type api, makeSocketFolder, requireUnusedSocket } from '../base/core/index.ts';
-import { afterPredecessor, apiSocket, type Environment } from '../base/feature/index.ts';
+import { afterPredecessor, apiSocket, type Environment, storeSubsystem } from '../base/feature/index.ts';
 import { isContained, MapFullError, requireHost } from '../base/kernel/index.ts';
 import { type EarlyLoad, SIZABLE, type SizableMap } from '../bpf/index.ts';
 import { clusterSubsystem } from '../cluster/feature.ts';
@@ -17,6 +17,7 @@ import { earlyLoadSubsystem } from '../network/feature.ts';
 import type { AgentConfig } from './config/settings.ts';
 import { SUBSYSTEMS } from './features.ts';
 import { Lifecycle } from './lifecycle.ts';
+import { migrateStore } from './migrations.ts';
 
 /** Timeout for closing all subsystems. Only running Docker calls take longer than a moment. */
 const STOP_MS = 8_000;
@@ -78,6 +79,7 @@ export class Agent {
   }
 
   async #open(loading?: Promise<EarlyLoad | undefined>): Promise<void> {
+    await migrateStore((await this.#lifecycle.open(storeSubsystem, this.#options)).store);
     // open the cluster first: it determines this host's name and address in the configuration of all other subsystems
     const { cluster, managed } = await this.#lifecycle.open(clusterSubsystem, this.#options);
     const common = withMembership(this.#options, cluster, managed);

@@ -2022,7 +2022,7 @@ components:
         version: { type: string }
         commit:
           type: string
-          description: 'Commit of the build, with "-dirty" if files were changed, or "unknown". Older agents omit it.'
+          description: 'Commit of the build, with "-dirty" if files were changed, or "unknown".'
         api: { type: string }
         node: { type: string, description: Version of Node.js }
         kernel: { type: string }
@@ -2098,7 +2098,7 @@ components:
       properties:
         id: { type: integer, description: 'Small number, stable over agent restarts' }
         network: { type: string, description: Name of the network }
-        runtime: { type: string, description: 'Its owner, such as docker. Earlier versions omit it' }
+        runtime: { type: string, description: 'Its owner, such as docker' }
         containerId: { type: string, description: Empty until it is known }
         containerName: { type: string, description: Empty until it is known }
         endpointId: { type: string, description: "Docker's endpoint id" }
@@ -2290,7 +2290,7 @@ components:
           items: { $ref: '#/components/schemas/ObservedTime' }
         unavailable:
           type: array
-          description: Hosts that did not answer, or have an earlier release
+          description: Hosts that did not answer
           items: { $ref: '#/components/schemas/UnavailableHost' }
     Activity:
       type: object
@@ -2314,7 +2314,7 @@ components:
           items: { $ref: '#/components/schemas/ObservedTime' }
         unavailable:
           type: array
-          description: Hosts that did not answer, or have an earlier release
+          description: Hosts that did not answer
           items: { $ref: '#/components/schemas/UnavailableHost' }
     ActivityPoint:
       type: object
@@ -2997,7 +2997,7 @@ components:
       properties:
         id: { type: string, description: "Docker's network id, or weir's own" }
         name: { type: string }
-        runtime: { type: string, description: 'Its owner, such as docker or weir. Earlier versions omit it' }
+        runtime: { type: string, description: 'Its owner, such as docker or weir' }
         subnets: { type: array, items: { type: string } }
         gateways: { type: array, items: { type: string } }
         isolation:
@@ -3007,7 +3007,7 @@ components:
         span:
           type: string
           enum: [host, cluster, mesh]
-          description: 'Where its containers are reachable. Earlier versions omit it'
+          description: 'Where its containers are reachable'
         internal: { type: boolean }
         mtu: { type: integer }
         endpoints: { type: integer }
@@ -3218,7 +3218,7 @@ components:
         state:
           type: string
           enum: [reachable, unreachable, unknown]
-          description: Whether it answers probes on the path of containers; unknown for versions without probes
+          description: Whether it answers probes on the path of containers; unknown until it has been probed
         latencyMs: { type: number, description: Round-trip time of the last probe }
         pathMtu: { type: integer, description: 'Largest packet that passes, with the headers of the tunnel' }
         expectedMtu: { type: integer, description: Largest packet that this host sends to it }

@@ -19,7 +19,7 @@ const SLACK = 1 << 20;
 export type RecordChange = readonly [key: string, value: unknown];
 
 export class RecordJournal {
-  /** Whether an earlier process has kept journals. Release 0.4.0 and earlier ones keep none. */
+  /** Whether the journals of an earlier process exist. They are lost with the run folder. */
   readonly wasKept: boolean;
   readonly #path: string;
   readonly #uncopied: () => RecordChange[];

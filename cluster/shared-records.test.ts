@@ -77,7 +77,7 @@ test('restores records that the local copy lacks if the current ones are needed,
   };
   assert.deepEqual(await restored(false), ['one/a']);
   assert.deepEqual(await restored(true), ['one/a', 'one/b']);
-  // A release without journals may have put the second record into the datapath.
+  // A process whose run folder is lost may have put the second record into the datapath.
   const upgraded = new SharedRecords<number>({ ...optionsOf(store, 'two'), journals: join(folder, 'none') });
   assert.deepEqual([...(await upgraded.restore()).keys()], ['one/a', 'one/b']);
   for (const { records } of [one, two]) records.close();

@@ -24,11 +24,6 @@ export interface IpamOptions {
   /** Called when the subnet of a new network is inside a wider route of the host. */
   onConflict?: (conflict: RouteConflict) => void;
   /**
-   * Subnets of networks that an earlier version created. One that has no stored pool is from the time when all networks
-   * shared a subnet (shared-pools.ts).
-   */
-  legacySubnets?: readonly string[];
-  /**
    * Finds out which container requests an address, and which containers exist (address-claims.ts). Called for each
    * request that names no address. By default, nothing is known about containers.
    */

@@ -19,5 +19,6 @@ export type {
 } from './contract.ts';
 export { Ipam } from './ipam.ts';
 export type { ClusterRange, HostRoute, RouteConflict } from './pool-registry.ts';
+export { recordSharedPools } from './shared-pools.ts';
 export { ipamStatus } from './status.ts';
 export type { PoolUse } from './mesh-subnet.ts';

@@ -8,6 +8,7 @@ import { openEmbeddedStore } from '../base/kvstore/index.ts';
 import { MEMORY } from './ipam.test-support.ts';
 import { createIpamDriver } from './ipam-driver.ts';
 import { Ipam } from './ipam.ts';
+import { recordSharedPools } from './shared-pools.ts';
 
 const root = mkdtempSync(path.join(MEMORY, 'weir-ipam-driver-'));
 process.on('exit', () => rmSync(root, { recursive: true }));
@@ -26,9 +27,9 @@ async function driver(legacySubnets: string[] = []): Promise<TestIpam> {
     file: path.join(root, String(++made), 'store.json'),
     log: silentLog,
   });
+  await recordSharedPools(store, legacySubnets);
   const ipam = await Ipam.open({
     store,
-    legacySubnets,
     clusters: [{ cidr: '10.210.0.0/16', subnetLength: 24 }],
   });
   const app = pluginListener(createIpamDriver(ipam, { log: silentLog }));

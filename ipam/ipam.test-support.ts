@@ -7,6 +7,7 @@ import { UserError, silentLog } from '../base/core/index.ts';
 import { openEmbeddedStore } from '../base/kvstore/index.ts';
 import type { Store } from '../base/kvstore/index.ts';
 import { Ipam } from './ipam.ts';
+import { recordSharedPools } from './shared-pools.ts';
 import type { IpamOptions, PoolResponse } from './contract.ts';
 import type { HostRoute } from './pool-registry.ts';
 
@@ -24,20 +25,23 @@ export const DUAL = {
   ],
 };
 
+/** `legacySubnets` are those of networks from the time when all shared one. */
+type Options = Partial<IpamOptions> & { legacySubnets?: string[] };
+
 export interface TestIpam {
   ipam: Ipam;
   store: Store;
   clock: { time: number; now(): number };
   routes: HostRoute[];
   /** Opens the same store again. */
-  restart(change?: Partial<IpamOptions>): Promise<void>;
+  restart(change?: Options): Promise<void>;
 }
 
-export async function setUp(change: Partial<IpamOptions> = {}): Promise<TestIpam & AsyncDisposable> {
+export async function setUp(change: Options = {}): Promise<TestIpam & AsyncDisposable> {
   const file = path.join(root, String(++made), 'store.json');
   const clock = { time: 1_000_000, now: () => clock.time };
   const routes: HostRoute[] = [];
-  const open = async (more: Partial<IpamOptions>): Promise<{ store: Store; ipam: Ipam }> => {
+  const open = async (more: Options): Promise<{ store: Store; ipam: Ipam }> => {
     const store = await openEmbeddedStore({ file, log: silentLog });
     const options = {
       store,
@@ -47,6 +51,7 @@ export async function setUp(change: Partial<IpamOptions> = {}): Promise<TestIpam
       ...more,
     };
     try {
+      await recordSharedPools(store, more.legacySubnets ?? []);
       return { store, ipam: await Ipam.open(options) };
     } catch (error) {
       await store.close();
@@ -57,7 +62,7 @@ export async function setUp(change: Partial<IpamOptions> = {}): Promise<TestIpam
     ...(await open(change)),
     clock,
     routes,
-    async restart(more: Partial<IpamOptions> = {}): Promise<void> {
+    async restart(more: Options = {}): Promise<void> {
       await at.store.close();
       Object.assign(at, await open({ ...change, ...more }));
     },

@@ -40,7 +40,6 @@ import { unknownPool } from './pool-error.ts';
 import { allocationKey, newPool, parseAddressSpace, parsePoolId, type Pool } from './pool-id.ts';
 import { type PoolRecord, PoolRegistry, type RouteConflict } from './pool-registry.ts';
 import { isOfService, reserveForService } from './service-addresses.ts';
-import { recordSharedPools } from './shared-pools.ts';
 import { parseRange, parseSubnet, requireSpace, wantedLength } from './subnet.ts';
 import { SwarmReplay } from './swarm-replay.ts';
 
@@ -111,7 +110,6 @@ export class Ipam {
    */
   static async open(options: IpamOptions): Promise<Ipam> {
     const ipam = new Ipam(options);
-    await recordSharedPools(options.store, options.legacySubnets ?? []);
     await ipam.#pools.load();
     await ipam.#book.load();
     ipam.expectLeaks();

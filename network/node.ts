@@ -56,10 +56,7 @@ export function tunnelSources(
   return { ...(ipv4 !== undefined && { ipv4 }), ...(hasIpv6() && { ipv6: uniqueLocalAddress(hostId) }) };
 }
 
-/**
- * Returns what this host publishes about itself. `hasSets` tells the others that its version of the host firewall
- * supports named sets of addresses, and `canStore` that it can run a member of etcd.
- */
+/** Returns what this host publishes about itself. */
 export function nodeFacts(parts: Sources): NodeFacts {
   return {
     address: addressOfNode(parts) ?? '',

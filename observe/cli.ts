@@ -3,7 +3,6 @@
  * and the functions with which other commands read the history of traffic.
  */
 export { coverageLines, suggestionCoverage } from './cli/coverage.ts';
-export { readHistory } from './cli/history.ts';
 export { addMonitor } from './cli/monitor.ts';
 export { addMetrics } from './cli/metrics.ts';
 export { addObserve } from './cli/observe-command.ts';

@@ -26,7 +26,7 @@ export interface Named {
 export interface ConnectionEnds extends Named {
   /** The other end, as an entry of a label names it: for example a container, a DNS name, an address or `host`. */
   peer: string;
-  /** The peer, if it is a container. Hosts of an earlier release do not report it. */
+  /** The peer, if it is a container. */
   other?: Named;
   /** If the peer is `world`: the private range of that client. Absent for the internet. */
   lan?: string;
@@ -39,8 +39,6 @@ export interface ConnectionEnds extends Named {
    * container ID and the peer's address. `name` is a name that was already known when the connection began.
    */
   resolved?: { container: string; address: string; isHost: boolean; name?: string };
-  /** Set only by releases up to 0.2.0: the peer is an address, and weir may have missed the DNS query that returned it. */
-  isUnnamed?: true;
   /** If the peer is a DNS name: the address that it resolved to, written as a peer. */
   address?: string;
   /** The host of plain HTTP requests to a host or an external address, without its port. */

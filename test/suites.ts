@@ -243,26 +243,26 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
   {
     name: 'Kubernetes',
     files: 'kubernetes*',
-    peers: 'kubernetes containernetworking-plugins release-88c22c47',
+    peers: 'kubernetes containernetworking-plugins release-9e541de7',
     concerns: 'features/kubernetes features/cni chart network/service',
   },
   { name: 'mesh', files: 'mesh mesh/*', concerns: 'features/mesh bpf/lib/overlay' },
   {
     name: 'upgrades',
-    files: 'etcd-firewall host-firewall-cluster rolling-upgrade',
-    peers: 'firewalls release-5d44c1eb release-9e541de7',
+    files: 'etcd-firewall host-firewall-cluster old-releases rolling-upgrade',
+    peers: 'firewalls release-a5d2c4af release-5d44c1eb release-9e541de7',
     concerns: 'bpf/loader bpf/maps base/kvstore cluster features/firewall features/floating',
   },
   {
     name: 'versions of etcd',
     files: 'etcd-versions',
-    peers: 'etcd-trixie etcd-3.6 release-c8f1c6d2',
+    peers: 'etcd-trixie etcd-3.6 release-9e541de7',
     concerns: 'cluster/managed base/kvstore/etcd packaging',
   },
   {
     name: 'clusters with the last release',
     files: 'span-growth',
-    peers: 'release-5d44c1eb',
+    peers: 'release-9e541de7',
     concerns: CLUSTER,
   },
   {

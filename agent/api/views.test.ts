@@ -36,7 +36,7 @@ const network: Network = {
   ...{ id: 'n1', name: 'app', group: 2, internal: false, gateway4: '169.254.1.1' },
   isolation: 'network',
   ...{ pools: ['10.210.0.0/24'] },
-  ports: 'refuse',
+  ports: 'publish',
 };
 const networks = [
   network,

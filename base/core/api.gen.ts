@@ -109,7 +109,7 @@ export interface Status {
 }
 export interface Version {
   version: string;
-  /** Commit of the build, with "-dirty" if files were changed, or "unknown". Older agents omit it. */
+  /** Commit of the build, with "-dirty" if files were changed, or "unknown". */
   commit?: string;
   api: string;
   /** Version of Node.js */
@@ -150,7 +150,7 @@ export interface Endpoint {
   id: number;
   /** Name of the network */
   network: string;
-  /** Its owner, such as docker. Earlier versions omit it */
+  /** Its owner, such as docker */
   runtime?: string;
   /** Empty until it is known */
   containerId: string;
@@ -316,7 +316,7 @@ export interface History {
   edges: Edge[];
   /** The time that the totals of each host cover. Totals are kept for periods, so it can begin a little before the time that was asked for. */
   hosts: ObservedTime[];
-  /** Hosts that did not answer, or have an earlier release */
+  /** Hosts that did not answer */
   unavailable: UnavailableHost[];
 }
 /** The traffic from a client to one port of a server, with one verdict. What two hosts report counts once. */
@@ -555,7 +555,7 @@ export interface Activity {
   points: ActivityPoint[];
   /** The time that the totals of each host cover */
   hosts: ObservedTime[];
-  /** Hosts that did not answer, or have an earlier release */
+  /** Hosts that did not answer */
   unavailable: UnavailableHost[];
 }
 export interface ActivityPoint {
@@ -999,13 +999,13 @@ export interface Network {
   /** Docker's network id, or weir's own */
   id: string;
   name: string;
-  /** Its owner, such as docker or weir. Earlier versions omit it */
+  /** Its owner, such as docker or weir */
   runtime?: string;
   subnets: string[];
   gateways: string[];
   /** container: containers of the network reach each other only if policy allows it (enable_icc=false) */
   isolation: 'network' | 'none' | 'container';
-  /** Where its containers are reachable. Earlier versions omit it */
+  /** Where its containers are reachable */
   span?: 'host' | 'cluster' | 'mesh';
   internal: boolean;
   mtu: number;
@@ -1156,7 +1156,7 @@ export interface ClusterHealth {
 export interface HostHealth {
   name: string;
   address: string;
-  /** Whether it answers probes on the path of containers; unknown for versions without probes */
+  /** Whether it answers probes on the path of containers; unknown until it has been probed */
   state: 'reachable' | 'unreachable' | 'unknown';
   /** Round-trip time of the last probe */
   latencyMs?: number;

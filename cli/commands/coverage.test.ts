@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { refuse, withProgram } from '../../base/command/fake-agent.test-support.ts';
+import { withProgram } from '../../base/command/fake-agent.test-support.ts';
 import type { api } from '../../base/core/index.ts';
 import { coverageLines } from '../../observe/cli.ts';
 import { run } from '../program.ts';
@@ -45,19 +45,4 @@ test('suggest cuts the covered time and its gaps to --since', async () => {
     (await agent.weir('policy suggest')).err,
     'weir: the observations cover the last 1h\nweir: host a has a gap of 1m from 1h ago: the agent was stopped or restarted\n',
   );
-});
-
-test('suggest says that an earlier release cannot tell its time', async () => {
-  for (const coverage of [
-    refuse(404, { code: 'PATH_NOT_FOUND', message: '' }),
-    [{ node: 'a', reason: 'unknown' }],
-  ]) {
-    await using agent = await fakeAgent({
-      'GET /v1/policy/suggestions?seconds=3600': [],
-      'GET /v1/policy/suggestions/coverage': coverage,
-    });
-    const { code, err } = await agent.weir('policy suggest');
-    assert.equal(code, 0);
-    assert.match(err, /^weir: .* has an earlier release: .*\n$/);
-  }
 });

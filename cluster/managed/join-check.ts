@@ -4,8 +4,7 @@
  *
  * The new host sends a request to the join server (TCP port 2481) of each member, and of the host that has accepted its
  * token. Both sides then connect to each other's TCP ports, and send datagrams of several sizes to each other's tunnel
- * ports. The response reports what has arrived. A host whose version does not know the request is checked only for its
- * TCP ports.
+ * ports. The response reports what has arrived. A host that does not answer it is checked only for its TCP ports.
  *
  * For example, both hosts have an MTU of 1500, but only the datagrams of up to 1450 bytes arrive on UDP port 8472. The
  * join then fails with CLUSTER_PATH, and the message suggests an MTU of 1450.
@@ -54,7 +53,7 @@ interface CheckRequest extends Side {
 /** The response of a host of the cluster. Its `mtu` is the smaller MTU of the two hosts. */
 interface CheckResult extends Omit<Side, 'isEncrypted'> {
   name: string;
-  /** The address from which the request has come. Earlier versions do not report it. */
+  /** The address from which the request has come. */
   source?: string;
   /** TCP ports of the new host that this one cannot reach. */
   closed: number[];

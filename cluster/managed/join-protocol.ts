@@ -41,9 +41,6 @@ const POST = { method: 'POST', headers: { 'content-type': 'application/json' } }
  */
 const SMALL_HANDSHAKE = { ecdhCurve: 'X25519:P-256', secureOptions: constants.SSL_OP_NO_TICKET };
 
-/** The error for status 404, with which an older version of weir answers a request that it does not have. */
-class UnknownPath extends Error {}
-
 export interface JoinRequest {
   secret: string;
   name: string;
@@ -54,7 +51,7 @@ export interface JoinRequest {
   replaces?: boolean;
   /** Whether the host asks by itself, after an eviction. */
   isReturn?: boolean;
-  /** Whether it joins as temporary. Version 0.4.0 cannot. */
+  /** Whether it joins as temporary. */
   isTemporary?: boolean;
 }
 
@@ -209,15 +206,10 @@ export async function isInOtherCluster(host: string, authority: string): Promise
   return other !== authority;
 }
 
-/** Requests that a host checks the network path to this one. Resolves to undefined if its version cannot do that. */
+/** Requests that a host checks the network path to this one. */
 export async function requestCheck(host: string, authority: string, wanted: object): Promise<unknown> {
   const options = { path: '/check', ca: authority, ...POST };
-  try {
-    return JSON.parse(await call(host, options, JSON.stringify(wanted)));
-  } catch (error) {
-    if (error instanceof UnknownPath) return undefined;
-    throw error;
-  }
+  return JSON.parse(await call(host, options, JSON.stringify(wanted)));
 }
 
 export async function requestAdmission(
@@ -303,7 +295,7 @@ async function read(response: IncomingMessage): Promise<string> {
 
 function bodyOrThrow(host: string, status: number | undefined, text: string): string {
   if (status === 200) return text;
-  if (status === 404) throw new UnknownPath(`${host} does not know the request`);
+  if (status === 404) throw new Error(`${host} does not know the request`);
   const { message = `status ${status}`, isPending } = JSON.parse(text) as {
     message?: string;
     isPending?: true;

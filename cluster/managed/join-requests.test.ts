@@ -71,9 +71,9 @@ test('a host answers checks, extensions and questions about revocations', async 
   assert.equal(await sourceTo(host), '127.0.0.1');
 });
 
-test('a version without checks and extensions skips the check, and fails the extension', async (context) => {
+test('a request that the other host does not know fails', async (context) => {
   const host = await serve(context);
-  assert.equal(await requestCheck(host, CA, {}), undefined);
+  await assert.rejects(requestCheck(host, CA, {}), /does not know the request/);
   await assert.rejects(requestExtension(host, CA, 'certificate'), /does not know the request/);
 });
 

@@ -1,7 +1,7 @@
 /**
  * Tokens for a launch template or a playbook. Unlike an ordinary token, such a one has a name, does not expire, and survives
- * evictions. It is stored like the others, so that a host of 0.4.0 admits with it too. Its secret is stored as well, beside
- * the key of the CA, so that the command which creates it can be repeated.
+ * evictions. It is stored like the others. Its secret is stored as well, beside the key of the CA, so that the command
+ * which creates it can be repeated.
  */
 import { type api, UserError } from '../../base/core/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';

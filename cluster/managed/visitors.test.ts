@@ -7,7 +7,7 @@ import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 import { loadSigning } from '../certificates/load.ts';
 import { acceptVisitor, announceVisitors, proveMembership, Visitors } from './visitors.ts';
 
-const HOST = { address: '192.0.2.2', addresses: ['198.51.100.2'], knowsVisitors: true };
+const HOST = { address: '192.0.2.2', addresses: ['198.51.100.2'] };
 
 /** Returns a store whose watches report each change at once. */
 function watchedStore(): Store {
@@ -58,20 +58,11 @@ test('twelve admitted hosts are visitors until they have a record, or for an hou
 
 test('a host that leaves stays a visitor for a minute', async (context) => {
   const { store, expect, pass } = open(context);
-  await store.put('hosts/a/links', { ...HOST, knowsVisitors: undefined });
-  expect('all');
+  await store.put('hosts/a/links', HOST);
+  expect([]);
   await store.delete('hosts/a/links');
   expect(['192.0.2.2', '198.51.100.2']);
   pass(1_800_000);
-  expect([]);
-});
-
-test('all addresses are visitors until the last host of 0.4.0 is upgraded', async (context) => {
-  const { store, expect } = open(context);
-  await store.put('hosts/a/links', HOST);
-  await store.put('hosts/b/links', { address: '192.0.2.3' });
-  expect('all');
-  await store.put('hosts/b/links', { ...HOST, address: '192.0.2.3' });
   expect([]);
 });
 
@@ -117,7 +108,7 @@ test('a resync replaces the hosts and adds the announcements, and only a change 
     return [visitors.current, visitors.onChange.count];
   };
   assert.deepEqual(resync('trust/visitors/', '192.0.2.7', Infinity), [['192.0.2.7'], 1]);
-  assert.deepEqual(resync('hosts/', 'old', { address: '192.0.2.3' }), ['all', 2]);
+  assert.deepEqual(resync('hosts/', 'b', { address: '192.0.2.7' }), [[], 2]);
   for (let round = 0; round < 2; round++) assert.deepEqual(resync('hosts/', 'a', HOST), [['192.0.2.7'], 3]);
   visitors.close();
   assert.equal(watches.size, 0);

@@ -5,8 +5,6 @@
  * - A new host, after its admission. The host that admits it announces its address in the shared store.
  * - A host whose address has changed. It proves its membership to the join server of any host, which announces it.
  * - A host that leaves, for the steps that follow the removal of its record.
- *
- * Version 0.4.0 neither announces nor proves. So any address is a visitor while the cluster has a host of that version.
  */
 import { sign, verify, X509Certificate } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
@@ -34,8 +32,6 @@ export interface MembershipProof {
 interface HostRecord {
   address?: string;
   addresses?: string[];
-  /** Whether the host announces visitors, and proves its membership after a change of its address. */
-  knowsVisitors?: boolean;
 }
 
 /** Opens etcd's client port on all members to these addresses, and removes the announcements that have ended. */
@@ -79,8 +75,8 @@ function provenSerial(proof: MembershipProof, authority: string): string | undef
 export class Visitors {
   /** Called when `current` has changed. */
   readonly onChange = new Listeners();
-  /** The addresses of the visitors, or `all`. */
-  current: readonly string[] | 'all' = [];
+  /** The addresses of the visitors. */
+  current: readonly string[] = [];
   /** The time at which the visit of each address ends. */
   readonly #ends = new Map<string, number>();
   readonly #hosts = new Map<string, HostRecord>();
@@ -112,11 +108,8 @@ export class Visitors {
   /** Ends the visits whose time is over. Call it regularly. */
   update(): void {
     for (const [address, end] of this.#ends) if (end <= Date.now()) this.#ends.delete(address);
-    const hosts = [...this.#hosts.values()];
-    const known = new Set(hosts.flatMap(hostAddresses));
-    const next = hosts.every(({ knowsVisitors }) => knowsVisitors === true)
-      ? [...this.#ends.keys()].filter((address) => !known.has(address)).toSorted()
-      : 'all';
+    const known = new Set([...this.#hosts.values()].flatMap(hostAddresses));
+    const next = [...this.#ends.keys()].filter((address) => !known.has(address)).toSorted();
     if (isDeepStrictEqual(next, this.current)) return;
     this.current = next;
     this.onChange.emit();

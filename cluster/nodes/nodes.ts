@@ -17,9 +17,9 @@ export interface NodeFacts {
   address: string;
   /** Its version of weir. */
   version: string;
-  /** Its setting `node-labels`. Missing if its version has no host firewall. */
+  /** Its setting `node-labels`. */
   labels?: string[];
-  /** Whether its host firewall supports named sets of addresses in rules. Older versions do not. */
+  /** Only weir 0.5.0 reads it, and refuses rules with sets of addresses while a host lacks it. */
   hasSets?: true;
   /** Subnets of its networks. */
   subnets: string[];

@@ -16,7 +16,6 @@ import {
   readPacketLog,
 } from '../../base/kernel/index.ts';
 import { clusterSubsystem, meshSettingsSubsystem, questionsSubsystem } from '../../cluster/feature.ts';
-import type { Cluster } from '../../cluster/index.ts';
 import { dockerSubsystem } from '../../driver/feature.ts';
 import { HOST_CLIENTS_TABLE, HOST_FIREWALL_TABLE } from '../../network/datapath/index.ts';
 import {
@@ -47,13 +46,7 @@ import { Lockout, LOCKOUT_QUESTION, sshNetworks } from './lockout-checks.ts';
 import { NFLOG_GROUP } from './nflog-group.ts';
 import { OffloadedConnections } from './offloaded-connections.ts';
 import { findOwnPorts } from './own-ports.ts';
-import {
-  findSetProblem,
-  holdNamedSets,
-  requireHostFirewalls,
-  requireUnused,
-  type SetFacts,
-} from './rule-checks.ts';
+import { findSetProblem, holdNamedSets, requireUnused, type SetFacts } from './rule-checks.ts';
 import { FIREWALL_FILE } from './saved-firewall.ts';
 import { fileComparison, firewallMetrics, firewallStatus, guardComparison } from './status.ts';
 import type { UsedPort } from './used-ports.ts';
@@ -130,12 +123,11 @@ export const hostFirewallSubsystem = defineSubsystem({
 
 /** Lets the policy check, write and restore the rules of the host firewall. */
 function extendPolicy(
-  { extensions, cluster, log }: { extensions: Extensions; cluster: Cluster | undefined; log: Log },
+  { extensions, log }: { extensions: Extensions; log: Log },
   hostFirewall: HostFirewall,
   setFacts: SetFacts,
 ): void {
   extensions.ruleCheck.set((rules) => {
-    requireHostFirewalls(rules, cluster?.nodes.list() ?? []);
     const problem = findSetProblem(hostFirewall.policyOf(rules), setFacts);
     if (problem !== undefined) throw problem;
   });

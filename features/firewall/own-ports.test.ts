@@ -8,7 +8,6 @@ import { ALL_OWN_PORTS, findOwnPorts, neededPorts, type Roles } from './own-port
 const NO_ROLE: Roles = {
   isInCluster: false,
   isManaged: false,
-  hasOpenEtcd: false,
   isEncrypted: false,
   isInMesh: false,
 };
@@ -29,7 +28,6 @@ test('each role opens its own ports, and a host without a role has none', () => 
   assert.deepEqual(opened, [
     ['2482/6 8472/17', ''],
     ['2479/6 2480/6', '2481/6'],
-    ['', '2479/6'],
     ['8473-8474/17', ''],
     ['', '2483/6 8475/17'],
   ]);
@@ -53,8 +51,8 @@ test('the ports of encryption are open unless it is known to be off, and a visit
   });
 });
 
-test("a member opens etcd's client port to its visitors, and to the world only if all are visitors", () => {
-  const opened = (current: string[] | 'all', etcd?: Membership['etcd']): unknown => {
+test("a member opens etcd's client port to its visitors, and not to the world", () => {
+  const opened = (current: string[], etcd?: Membership['etcd']): unknown => {
     const managed = { membership: { etcd } as Membership, visitors: [] };
     const { world, etcdVisit } = findOwnPorts({ ...ALONE, managed, etcdVisitors: { current } });
     return [
@@ -66,8 +64,7 @@ test("a member opens etcd's client port to its visitors, and to the world only i
   const member = { peers: '', state: 'new' } as const;
   assert.deepEqual(opened([], member), [[2481], undefined, undefined]);
   assert.deepEqual(opened(['192.0.2.2'], member), [[2481], ['192.0.2.2'], [2479]]);
-  assert.deepEqual(opened('all', member), [[2481, 2479], undefined, undefined]);
-  assert.deepEqual(opened('all'), [[2481], undefined, undefined]);
+  assert.deepEqual(opened(['192.0.2.2']), [[2481], undefined, undefined]);
 });
 
 test('the ports of an own etcd are those of its URLs, and that of its members', () => {

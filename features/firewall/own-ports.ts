@@ -20,10 +20,10 @@ import { TUNNEL_PORTS } from '../../network/datapath/index.ts';
 import type { HostPorts, OwnPorts } from '../../policy/index.ts';
 
 /**
- * What a host takes part in. `isManaged` means that weir runs the cluster's etcd, and `hasOpenEtcd` that this host
- * runs a member of that etcd which a host of version 0.4.0 may need from any address. `isInMesh` means that its cluster is connected to other clusters.
+ * What a host takes part in. `isManaged` means that weir runs the cluster's etcd, and `isInMesh` that its
+ * cluster is connected to other clusters.
  */
-export type Roles = Record<'isInCluster' | 'isManaged' | 'hasOpenEtcd' | 'isEncrypted' | 'isInMesh', boolean>;
+export type Roles = Record<'isInCluster' | 'isManaged' | 'isEncrypted' | 'isInMesh', boolean>;
 
 const tcp = (port: number): HostPorts => ({ protocol: TCP, first: port, last: port });
 const udp = (first: number, last = first): HostPorts => ({ protocol: UDP, first, last });
@@ -34,7 +34,7 @@ const when = (isNeeded: boolean, ...ports: HostPorts[]): HostPorts[] => (isNeede
  * with another address is not known yet, and other clusters may be behind NAT. Each of those ports requires a
  * certificate or a key.
  */
-export function neededPorts({ isInCluster, isManaged, hasOpenEtcd, isEncrypted, isInMesh }: Roles): OwnPorts {
+export function neededPorts({ isInCluster, isManaged, isEncrypted, isInMesh }: Roles): OwnPorts {
   const vxlan = TUNNEL_PORTS.first;
   return {
     cluster: [
@@ -44,11 +44,7 @@ export function neededPorts({ isInCluster, isManaged, hasOpenEtcd, isEncrypted, 
       // The two WireGuard devices use the ports after that of VXLAN.
       ...when(isEncrypted, udp(vxlan + 1, vxlan + 2)),
     ],
-    world: [
-      ...when(isManaged, tcp(JOIN_PORT)),
-      ...when(hasOpenEtcd, tcp(CLIENT_PORT)),
-      ...when(isInMesh, tcp(MESH_PORTS.tcp), udp(MESH_PORTS.udp)),
-    ],
+    world: [...when(isManaged, tcp(JOIN_PORT)), ...when(isInMesh, tcp(MESH_PORTS.tcp), udp(MESH_PORTS.udp))],
   };
 }
 
@@ -76,12 +72,10 @@ export function findOwnPorts({
   const needed = neededPorts({
     isInCluster: cluster !== undefined,
     isManaged: membership !== undefined,
-    hasOpenEtcd: clients === 'all',
     isEncrypted: encryption !== undefined && encryption.setting.current?.phase !== 'off',
     isInMesh: meshSettings?.self !== undefined,
   });
-  if (clients !== 'all' && clients.length > 0)
-    needed.etcdVisit = { addresses: clients, ports: [tcp(CLIENT_PORT)] };
+  if (clients.length > 0) needed.etcdVisit = { addresses: clients, ports: [tcp(CLIENT_PORT)] };
   if (visitors.length === 0) return needed;
   return { ...needed, visit: { addresses: [...new Set(visitors)], ports: ALL_OWN_PORTS.cluster } };
 }
@@ -90,7 +84,6 @@ export function findOwnPorts({
 export const ALL_OWN_PORTS = neededPorts({
   isInCluster: true,
   isManaged: true,
-  hasOpenEtcd: true,
   isEncrypted: true,
   isInMesh: true,
 });

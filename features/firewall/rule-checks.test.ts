@@ -1,35 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Node } from '../../cluster/index.ts';
 import { compileHostPolicy, type HostPolicy, type Rule } from '../../policy/index.ts';
 import { entriesOf } from '../block/host.test-support.ts';
 import { ruleOf } from './firewall.test-support.ts';
-import { findSetProblem, holdNamedSets, requireHostFirewalls, requireUnused } from './rule-checks.ts';
+import { findSetProblem, holdNamedSets, requireUnused } from './rule-checks.ts';
 
 const policyOf = (list: string): HostPolicy => compileHostPolicy([ruleOf(list)], { name: 'one', labels: [] });
-
-test('rules for hosts, and their sets, are refused while another host has a version without them', () => {
-  const node = (name: string, facts: Partial<Node> = {}): Node => ({
-    ...{ name, address: '192.0.2.2', version: '1', subnets: [], isLocal: false, canStore: false },
-    ...facts,
-  });
-  const [here, old] = [node('here', { isLocal: true }), node('old')];
-  const [newer, newest] = [node('newer', { labels: [] }), node('newest', { labels: [], hasSets: true })];
-  const ofContainers: Rule = { endpointSelector: {}, ingress: [{}] };
-  const [plain, withSet] = [[ofContainers, ruleOf('world:80')], [ruleOf('@office:80')]];
-  requireHostFirewalls([ofContainers], [old]);
-  requireHostFirewalls(plain, [here, newer]);
-  requireHostFirewalls(withSet, [here, newest]);
-  const all = [here, old, newer, newest];
-  assert.throws(() => requireHostFirewalls(plain, all), {
-    code: 'HOST_OUTDATED',
-    message: /on old has no host firewall/,
-  });
-  assert.throws(() => requireHostFirewalls(withSet, all), {
-    code: 'HOST_OUTDATED',
-    message: /on old, newer has no sets/,
-  });
-});
 
 test('a rule needs its sets and the stack of the host, and a set in a rule must stay', () => {
   const sets = (name: string) => (name === 'office' ? entriesOf('192.0.2.1') : undefined);

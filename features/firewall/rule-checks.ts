@@ -1,38 +1,14 @@
 /**
- * Refuses changes after which the host firewall (`weir firewall`) would not do what its rules say. There are two
- * causes. Another host of the cluster may run a version of weir that cannot read the rules. Or a rule names an "address
- * set", a list of addresses such as `@office`, that this host lacks or cannot apply. The checks run before each change
- * of the policy or of such a set.
+ * Refuses changes after which the host firewall (`weir firewall`) would not do what its rules say, because a rule names
+ * an "address set", a list of addresses such as `@office`, that this host lacks or cannot apply. The checks run before
+ * each change of the policy or of such a set.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { UserError } from '../../base/core/index.ts';
-import type { Node } from '../../cluster/index.ts';
-import { type HostPolicy, isHostRule, namedSets, type Rule } from '../../policy/index.ts';
+import { type HostPolicy, namedSets, type Rule } from '../../policy/index.ts';
 import type { StoredLists } from '../block/index.ts';
 import type { SetLookup } from './address-sets.ts';
 import type { HostFirewall } from './host-firewall.ts';
-
-/**
- * Throws UserError HOST_OUTDATED if a running host could not read the rules. That host would apply no later change of
- * the policy either.
- * @error HOST_OUTDATED The change needs a feature that the version of weir on another host lacks, such as the host
- * firewall, its sets, or a cluster mesh. Upgrade weir on that host, and repeat the command.
- */
-export function requireHostFirewalls(rules: readonly Rule[], nodes: readonly Node[]): void {
-  const hasSets = namedSets(rules).length > 0;
-  // A host publishes `labels` if its version has a host firewall, and `hasSets` if that supports sets.
-  const outdated = nodes
-    .filter((node) => !node.isLocal && (hasSets ? node.hasSets : node.labels) === undefined)
-    .map(({ name }) => name);
-  if (outdated.length === 0 || !rules.some(isHostRule)) return;
-  if (hasSets)
-    throw new UserError('HOST_OUTDATED', `the version of weir on ${outdated.join(', ')} has no sets`, {
-      hint: 'upgrade all hosts before a rule names a set',
-    });
-  throw new UserError('HOST_OUTDATED', `the version of weir on ${outdated.join(', ')} has no host firewall`, {
-    hint: 'upgrade all hosts before you import a rule with a nodeSelector',
-  });
-}
 
 export interface SetFacts {
   sets: SetLookup;

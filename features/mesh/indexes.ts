@@ -48,8 +48,8 @@ export function withDistinctIndexes(peers: Iterable<MeshPeer>): MeshPeer[] {
 }
 
 /**
- * Stores the result of `withDistinctIndexes`. Hosts of earlier versions do not compute it themselves, and without
- * storing, an index could change when another cluster connects or disconnects.
+ * Stores the result of `withDistinctIndexes`. Otherwise an
+ * index could change when another cluster connects or disconnects.
  */
 export async function repairIndexes(store: Store): Promise<void> {
   const entries = await store.list(MESH_KEYS.peers);

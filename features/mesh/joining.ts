@@ -119,6 +119,10 @@ export class Joining {
   async #serve(id: string, link: Link, hello: unknown, next: () => Promise<unknown>): Promise<void> {
     const { registry, settings } = this.#options;
     const { version, known, addresses: announced } = messageFields(hello);
+    /**
+     * @error HOST_OUTDATED The change needs something that the version of weir on another host lacks. Upgrade weir on that
+     * host, and repeat the command.
+     */
     if (version !== JOIN_VERSION)
       throw new UserError('HOST_OUTDATED', 'the clusters have versions of weir that cannot connect', {
         hint: 'use the same version in both',

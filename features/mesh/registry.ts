@@ -156,7 +156,7 @@ export class Registry {
 
   /**
    * Writes the entry `self`. Rejects if another command has changed it despite the lock: that command may have got the
-   * lock during an outage, or run with version 0.2.0.
+   * lock during an outage.
    */
   async #replaceSelf(value: object, { revision }: Registered): Promise<void> {
     if (!(await this.#store.compareAndSwap(MESH_KEYS.self, value, revision))) throw busy();

@@ -26,7 +26,7 @@ export interface ClusterHostsOptions {
 }
 
 interface ProbedPeer extends Peer {
-  /** Whether the host answers probes. Hosts of earlier versions omit it. */
+  /** Whether the host answers probes. */
   answersProbes?: boolean;
   /** What the host publishes for the other clusters of a mesh. */
   mesh?: HostMesh | undefined;
@@ -89,7 +89,7 @@ export class ClusterHosts {
     const facts = address === undefined ? [] : [{ address, routing, ...this.#readLinks() }];
     const own = {
       publicKey: this.channel?.publicKey ?? '',
-      knowsVisitors: true, // cluster/managed/visitors.ts reads this
+      knowsVisitors: true, // without it, a host of 0.5.0 opens etcd to all addresses
       answersProbes: this.health.boot !== undefined,
       ...(this.ownMesh && { mesh: this.ownMesh }),
     };

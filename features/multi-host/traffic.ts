@@ -107,9 +107,6 @@ function backendField(
     endpoint,
     ...declared,
     state,
-    // These flags tell other hosts that they may forward external clients to this container: those that arrive on a
-    // published port there (`acceptsRelay`), and on a floating address, which moves between hosts (`knowsFloating`).
-    // Hosts of earlier versions omit them.
     acceptsRelay: true,
     knowsFloating: true,
   };

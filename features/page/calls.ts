@@ -4,7 +4,7 @@
  */
 import type { Client } from '../../base/command/index.ts';
 import type { api, OperationId } from '../../base/core/index.ts';
-import { coverageLines, readHistory, suggestionCoverage } from '../../observe/cli.ts';
+import { coverageLines, suggestionCoverage } from '../../observe/cli.ts';
 
 /** The list to which the page adds what it blocks. It is the default of `weir block add`. */
 const MANUAL_LIST = 'manual';
@@ -24,7 +24,7 @@ const secondsIn = (query: URLSearchParams): number => Number(query.get('seconds'
 
 /** Returns the history, with the same sentences on the time that it covers as the commands print. */
 const history: Read = async (client, query) => {
-  const found = await readHistory(client, secondsIn(query));
+  const found = await client.call('getHistory', { query: { seconds: secondsIn(query) } });
   return { ...found, coverage: coverageLines(found, secondsIn(query)) };
 };
 

@@ -66,10 +66,9 @@ export function withAllNames(learned: readonly Omit<LearnedName, 'expires'>[]): 
   return (seen) => {
     if (seen.resolved === undefined && seen.tlsFilters === undefined) return [seen];
     const { tlsFilters = [], resolved: _resolved, ...each } = seen;
-    const { isUnnamed: _isUnnamed, ...named } = each;
     return peersOf(seen).flatMap((peer) => {
       if (tlsFilters.some((filter) => interceptedBy(filter)(peer))) return [];
-      return peer === each.peer ? each : { ...named, peer, address: each.peer };
+      return peer === each.peer ? each : { ...each, peer, address: each.peer };
     });
   };
 }

@@ -10,7 +10,7 @@
 import { type api, ICMP, ICMP6 } from '../../base/core/index.ts';
 import { hasPorts, type HostClient, protocolName, type SeenConnection } from '../../observe/index.ts';
 import { type Rule, ruleOfTexts } from '../../policy/index.ts';
-import { goneAmong, joinTexts, notesOn } from './notes.ts';
+import { goneAmong, goneNotes, joinTexts } from './notes.ts';
 import { exactPeer } from './peers.ts';
 import { ipFamily, prefixAround } from '../../base/core/index.ts';
 import { CLIENTS_PER_RANGE, privateRangeAround } from '../../observe/index.ts';
@@ -141,7 +141,7 @@ export function hostSuggestionFor(observations: HostObservations): api.PolicySug
           `${portText(port)} is opened to private addresses, for the renewals and new clients of DHCP`,
       ),
     ...omissionNotes(pings, others),
-    ...notesOn([], gone),
+    ...goneNotes(gone),
   ];
   return {
     name,

@@ -16,8 +16,8 @@ import type { Named, SeenConnection } from '../../observe/index.ts';
 import type { Direction, Site } from '../../policy/index.ts';
 import { isDnsEntry } from './entry-kinds.ts';
 import type { Lookup } from './looked-up.ts';
-import { DNS_PORT, isUnnamed, listsNames, withForwardedQueries, withUnseenLookups } from './lookups.ts';
-import { goneAmong, lookupNotes, notesOn } from './notes.ts';
+import { DNS_PORT, listsNames, withForwardedQueries } from './lookups.ts';
+import { goneAmong, goneNotes, lookupNotes } from './notes.ts';
 import { type Entry, withPattern } from './patterns.ts';
 import { serviceId } from './peers.ts';
 import { findRanges } from './port-ranges.ts';
@@ -81,13 +81,13 @@ export function* learnServices(seen: readonly SeenConnection[], learning: Learni
   for (const { named, own, lookups, summary } of groups) {
     if (!isWanted(named) || isGone(named)) continue;
     const withoutGonePeers = summary.kept.filter(({ other }) => other === undefined || !isGone(other));
-    const kept = withForwardedQueries(withUnseenLookups(withoutGonePeers), isForwarded);
+    const kept = withForwardedQueries(withoutGonePeers, isForwarded);
     const gone = own.flatMap(({ other }) => (other && isGone(other) ? other.subject : []));
     const ofLookups = isForwarded(named) ? lookupNotes(own, lookups, isWanted) : [];
     const ports = isExact === true ? [] : (portsOf?.(named) ?? []);
     services.push({
       named,
-      notes: [...summary.notes, ...notesOn(kept, gone), ...ofLookups],
+      notes: [...summary.notes, ...goneNotes(gone), ...ofLookups],
       lists: (peerText) => toLists({ ...summary, kept }, ports, peerText),
     });
     yield;
@@ -107,10 +107,7 @@ function* summarizeAll(seen: readonly SeenConnection[], learning: Learning): Ste
   const [byClient, groups] = [Map.groupBy(learning.lookups ?? [], ({ client }) => client), [] as Group[]];
   for (const [id, { named, own }] of byService) {
     const lookups = byClient.get(id) ?? [];
-    // The records of a release that could not see lookups show too little for anything but a replay.
-    const summary = own.some(isUnnamed)
-      ? { kept: own, entries: [], notes: [], patterns: new Map() }
-      : summarize({ own, lookups, known: knownOf?.(named) ?? [], site }, isExact);
+    const summary = summarize({ own, lookups, known: knownOf?.(named) ?? [], site }, isExact);
     groups.push({ named, own, lookups, summary });
     yield;
   }

@@ -7,7 +7,7 @@
  * A record's `peer` is the other end as a rule would name it, and `other` is set if that end is a container. `own` are
  * the records of one container or service.
  */
-import { type api, TCP, UDP } from '../../base/core/index.ts';
+import { type api, UDP } from '../../base/core/index.ts';
 import type { Named, SeenConnection } from '../../observe/index.ts';
 import { isPeerName } from '../../policy/index.ts';
 import { serviceId } from './peers.ts';
@@ -46,30 +46,10 @@ export function withoutUnansweredLookups(seen: readonly SeenConnection[]): SeenC
   return seen.filter((each) => each.peer !== ANSWERED && (!isQuery(each) || answered.has(serviceId(each))));
 }
 
-/** Whether the peer is an address whose DNS query weir may have missed. Only releases up to 0.2.0 have recorded these. */
-export const isUnnamed = (seen: SeenConnection): boolean => seen.isUnnamed === true;
-
-/**
- * Adds DNS for a container that has connected to addresses whose names weir could not see. An address that the container
- * has also reached by a known name does not count.
- */
-export function withUnseenLookups(own: readonly SeenConnection[]): SeenConnection[] {
-  const named = new Set(own.map(({ address, protocol, port }) => `${address} ${protocol} ${port}`));
-  const kept = own.filter(
-    (each) => !isUnnamed(each) || !named.has(`${each.peer} ${each.protocol} ${each.port}`),
-  );
-  const first = kept.find(isUnnamed);
-  if (first === undefined) return kept;
-  const { requests: _requests, serverName: _name, ...client } = first;
-  // Only the peer `world` lets Docker forward queries from the host.
-  return [...kept, ...[UDP, TCP].map((protocol) => ({ ...client, peer: 'world', protocol, port: DNS_PORT }))];
-}
-
 /** Whether the rules for these connections of one container list DNS names. The agent then forwards all its queries. */
 export function listsNames(own: readonly SeenConnection[]): boolean {
-  const egress = own.filter(({ direction }) => direction === 'egress');
-  return (
-    egress.some(({ peer, isLookup }) => isLookup !== true && isPeerName(peer)) && !egress.some(isUnnamed)
+  return own.some(
+    ({ direction, peer, isLookup }) => direction === 'egress' && isLookup !== true && isPeerName(peer),
   );
 }
 

@@ -8,7 +8,7 @@
  */
 import { isGeneratedName, type Named, type SeenConnection } from '../../observe/index.ts';
 import type { Lookup } from './looked-up.ts';
-import { DNS_PORT, isUnnamed } from './lookups.ts';
+import { DNS_PORT } from './lookups.ts';
 
 /** The most names that a note lists. */
 const LISTED = 3;
@@ -24,19 +24,12 @@ export function joinTexts(texts: readonly string[]): string {
   return all.slice(0, LISTED).join(', ') + (all.length > LISTED ? ` and ${all.length - LISTED} more` : '');
 }
 
-/** Returns the notes for one container. `gone` are the names of the peers that were left out. */
-export function notesOn(own: readonly SeenConnection[], gone: readonly string[]): string[] {
-  const unseen = own.filter(isUnnamed).map(({ peer }) => peer);
-  const notes: string[] = [];
-  if (unseen.length > 0)
-    notes.push(
-      `an earlier release of weir could not see its lookups, so it gets ${joinTexts(unseen)} in place of names, and DNS for all names; for the names, restart it, use it, and pass a --since that begins after the restart`,
-    );
-  if (gone.length > 0)
-    notes.push(
-      `${joinTexts(gone)} had names that Docker has generated, so no rule allows their next run; give such containers a --name`,
-    );
-  return notes;
+/** Returns the note on the peers that were left out, by their names. */
+export function goneNotes(gone: readonly string[]): string[] {
+  if (gone.length === 0) return [];
+  return [
+    `${joinTexts(gone)} had names that Docker has generated, so no rule allows their next run; give such containers a --name`,
+  ];
 }
 
 /**

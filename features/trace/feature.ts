@@ -37,7 +37,6 @@ import { HOST_TRACE_QUESTION, tracePolicy, traceToHost } from './firewall/trace-
 import { type HostQuery, traceHere } from './host/trace-here.ts';
 import { previewImport } from './preview/preview.ts';
 import { reportInSteps } from './preview/report.ts';
-import { toApiResult } from './result.ts';
 import type { Explainer, ParsedTrace } from './sources.ts';
 
 /** The subsystems whose state a verdict depends on. */
@@ -79,11 +78,7 @@ const traceSubsystem = defineSubsystem({
   open: (inputs) => {
     const { questions, extensions, policy, datapath } = inputs;
     questions.handle(TRACE_QUESTION, (query: HostQuery) => tryAnswer(() => traceHere(inputs, query)));
-    // If the requesting host runs weir 0.3.0, it passes this answer on to its API client unchanged. So the answer must
-    // not have internal fields.
-    questions.handle(HOST_TRACE_QUESTION, (query: HostQuery) =>
-      tryAnswer(async () => toApiResult(await traceToHost(inputs, query))),
-    );
+    questions.handle(HOST_TRACE_QUESTION, (query: HostQuery) => tryAnswer(() => traceToHost(inputs, query)));
     extensions.ruleReports.set((compiled, rules) => reportInSteps(inputs, compiled, rules));
     const routes: Routes = {
       tracePolicy: async ({ body }) =>

@@ -8,8 +8,7 @@ import type { api } from '../../base/core/index.ts';
 export interface Trace extends api.TraceResult {
   /**
    * The reason to show if the host firewall, a block list or a published port adds a reason of its own. It is `reason`
-   * without the parts that only say that a side has no policy. A host that runs weir 0.3.0 does not send this field,
-   * and `reason` is then used instead.
+   * without the parts that only say that a side has no policy. Default: `reason`.
    */
   policyReason?: string;
   /** Set if `advice` is about both sides, and not one line for each. */

@@ -18,11 +18,10 @@ test('each subnet has the options of its network and family, and only the first 
   ]);
 });
 
-test('the subnets of a network with a link-local gateway are legacy subnets and no others', async () => {
+test('the subnets of a network with a link-local gateway are not listed', async () => {
   const host = fakeHost();
   await host.network('old', {}, { pool: '10.9.0.0/16', gateway: '169.254.1.1' });
   await host.network('new', {}, { pool6: 'fd00::/64' });
-  assert.deepEqual(host.networks.legacySubnets(), ['10.9.0.0/16']);
   assert.deepEqual(
     host.networks.subnets().map(({ cidr }) => cidr),
     ['10.210.0.0/24', 'fd00::/64'],

@@ -53,13 +53,6 @@ test('a network is the same after a restart', async () => {
   assert.deepEqual(again.spec('a'), spec);
 });
 
-test('recognizes networks of earlier versions by their link-local gateways', async () => {
-  const host = fakeHost();
-  await host.network('a', {}, { pool: '10.210.0.0/24', gateway: '169.254.1.1' });
-  await host.network('b', {}, { pool: '10.210.1.0/24' });
-  assert.deepEqual(host.networks.legacySubnets(), ['10.210.0.0/24']);
-});
-
 test('creating a network again changes nothing, also concurrently', async () => {
   const host = fakeHost();
   await Promise.all([host.network('a'), host.network('a', { isolation: 'none' })]);

@@ -56,11 +56,8 @@ export interface Network
    * at the same moment. They hold only the gateways.
    */
   standIns?: string[];
-  /**
-   * Whether the ports of `-p` are published. "refuse" occurs only in records from versions of weir that could not
-   * publish ports, and has the same effect as "publish".
-   */
-  ports: 'publish' | 'ignore' | 'refuse';
+  /** Whether the ports of `-p` are published. */
+  ports: 'publish' | 'ignore';
   mtu?: number;
   /** The settings of a network that was created without Docker. */
   spec?: DockerNetworkSpec;
@@ -323,17 +320,6 @@ export class Networks {
   /** Returns whether a network with this name connects containers of several hosts. */
   isSpanned(name: string): boolean {
     return this.list().some((network) => network.name === name && network.isSpanned === true);
-  }
-
-  /**
-   * Returns the subnets of networks that earlier versions created. These have link-local gateways and share one subnet.
-   */
-  legacySubnets(): string[] {
-    const hasLinkLocalGateway = ({ gateway4, gateway6 }: Network): boolean =>
-      [gateway4, gateway6].some((gateway) => gateway !== undefined && /^(169\.254\.|fe80:)/.test(gateway));
-    return this.list()
-      .filter(hasLinkLocalGateway)
-      .flatMap(({ pools }) => pools);
   }
 
   spec(id: string): NetworkSpec {

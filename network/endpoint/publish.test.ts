@@ -80,19 +80,6 @@ test('publishes no port on a network with weir.ports=ignore', async () => {
   assert.deepEqual(portsOf(host), []);
 });
 
-test('publishes ports on a network of a version without published ports', async () => {
-  const host = await running();
-  const record = host.records.kept.get('networks/n-app') as object;
-  host.records.kept.set('networks/n-app', { ...record, ports: 'refuse' });
-  const endpoint = host.records.kept.get('endpoints/e1') as { ports?: unknown };
-  delete endpoint.ports;
-  const after = fakeHost(host.records);
-  await after.networks.load();
-  await after.endpoints.restore();
-  await after.endpoints.publish({ ...ids, ports: [web] });
-  assert.deepEqual(portsOf(after), [8080]);
-});
-
 test('rejects ports for an unknown endpoint or another network', async () => {
   const host = await running();
   await assert.rejects(host.endpoints.publish({ ...ids, endpointId: 'e9', ports: [web] }), {

@@ -107,7 +107,7 @@ test('an endpoint counts as without container until it has one or is removed, al
   }
 });
 
-test('the record of an endpoint on a bridge is kept where earlier versions do not read it', async () => {
+test('the record of an endpoint on a bridge is kept apart from those of weir networks', async () => {
   const host = fakeHost();
   await joinBridge(host, 1);
   assert.deepEqual(await host.records.list('endpoints/'), []);

@@ -18,7 +18,7 @@ import { macOfAddress } from './mac.ts';
 import type { EndpointRequest } from './requests.ts';
 
 const PREFIX = 'endpoints/';
-/** The endpoints on Docker's own bridges. Earlier versions do not read these records. */
+/** The endpoints on Docker's own bridges. */
 export const BRIDGED_PREFIX = 'bridges/endpoints/';
 
 function recordKey({ key, port }: Endpoint): string {
@@ -47,11 +47,8 @@ export class EndpointTable {
 
   async load(): Promise<void> {
     const lists = await Promise.all([PREFIX, BRIDGED_PREFIX].map((prefix) => this.#records.list(prefix)));
-    for (const { value } of lists.flat()) {
-      const record = value as EndpointRecord;
-      // Records of older versions have no ports.
-      this.#insert({ ...record, ports: record.ports ?? [], touchedAt: this.#now() });
-    }
+    for (const { value } of lists.flat())
+      this.#insert({ ...(value as EndpointRecord), touchedAt: this.#now() });
   }
 
   find(key: string): Endpoint | undefined {

@@ -19,7 +19,7 @@ interface Target {
   weight: number;
   /** Whether it is a container of another host. */
   isRemote?: true;
-  /** Whether that host accepts clients of this host's published ports. */
+  /** Whether that host accepts clients of this host's published ports. The hosts of other clusters do not. */
   acceptsRelay?: true;
 }
 
@@ -148,13 +148,6 @@ export interface Member {
   containerName: string;
   /** Name of its host; undefined for this one. */
   node?: string;
-  /**
-   * Whether that host accepts clients that this host forwards to it from a published port. Earlier versions of weir do
-   * not.
-   */
-  acceptsRelay?: true;
-  /** Whether that host accepts clients of floating addresses. Earlier versions do not. */
-  knowsFloating?: true;
   /** Labels of the container. Those of weir (`weir.…`) never come from its image. */
   labels: Readonly<Record<string, string>>;
   /** The container's addresses on the network, at most one per family. */

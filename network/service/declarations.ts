@@ -26,10 +26,7 @@ export interface Declaration {
   ports?: string;
   /** The entries of `weir.publish` for all addresses of the host. */
   publish?: string;
-  /**
-   * The entries of `weir.publish` with a range or an address. They are separate because earlier versions would refuse
-   * them in `publish`.
-   */
+  /** The entries of `weir.publish` with a range or an address. */
   floating?: string;
   /** The service of Docker Swarm that the container is a task of. */
   swarmService?: string;

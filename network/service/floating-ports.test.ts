@@ -45,7 +45,7 @@ for (const [publish, message] of [
     );
   });
 
-test('other hosts get the floating ports in a field that earlier versions ignore', async () => {
+test('other hosts get the floating ports in a field of their own', async () => {
   const host = await serviceHost(ONE_ADDRESS);
   await run(host, container('web', { ...WEB, 'weir.publish': 'lan:80:80, 8080:80' }));
   const declaration = host.registry.declarationOf('web') ?? {};
@@ -58,7 +58,7 @@ test('a taken port of an address refuses a container, and goes to a service of a
   const [web, blog] = [container('web', WEB), { ...WEB, 'weir.service': 'blog:80' }];
   await run(host, web);
   await assert.rejects(host.registry.join(container('blog', blog)), { code: 'PORT_IN_USE' });
-  await run(host, container('far', blog, { node: 'two', acceptsRelay: true, knowsFloating: true }));
+  await run(host, container('far', blog, { node: 'two' }));
   assert.match(host.registry.unpublished()[0]?.reason ?? '', /published for service web on network app/);
   await host.registry.leave(web.key);
   assert.deepEqual(host.balancer.ports.get('app/blog:80/tcp')?.floating, [{ address: ADDRESS, port: 80 }]);
@@ -70,12 +70,4 @@ test('a container on two networks has its port once, without a warning', async (
   await run(host, container('web', WEB), container('web', WEB, { networkId: 'db' }));
   assert.equal(host.registry.floating.list().length, 1);
   assert.deepEqual(host.registry.unpublished(), []);
-});
-
-test('a backend on a host of an earlier version gets no clients of the address, and the status names its host', async () => {
-  const host = await serviceHost(ONE_ADDRESS);
-  await host.registry.join(container('web', WEB));
-  await run(host, container('old', { 'weir.service': 'web:80' }, { node: 'two', acceptsRelay: true }));
-  assert.equal(host.registry.floating.list()[0]?.hasBackend, false);
-  assert.match(host.registry.unpublished()[0]?.reason ?? '', /weir on two is too old/);
 });

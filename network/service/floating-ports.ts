@@ -125,10 +125,10 @@ export class FloatingPorts {
     });
   }
 
-  /** Returns why ports are not in force or lack backends, with the keys of the ports of their services. */
+  /** Returns why ports are not in force, with the keys of the ports of their services. */
   problems(): [key: string, reasons: string[]][] {
     return [...this.#entries.values()].flat().flatMap((entry): [string, string[]][] => {
-      const reason = this.#isInForce(entry) ? oldVersionWarning(entry) : this.#findProblem(entry);
+      const reason = this.#isInForce(entry) ? undefined : this.#findProblem(entry);
       return reason === undefined ? [] : [[entry.key, [reason]]];
     });
   }
@@ -205,13 +205,4 @@ export class FloatingPorts {
     const names = ids.flatMap((id) => networks.find(id)?.name ?? []);
     return [...new Set([...names, ...containers.flatMap((member) => member.networks ?? [])])];
   }
-}
-
-/** Returns a warning if backends run on hosts whose version of weir does not support floating addresses. */
-function oldVersionWarning({ target, on }: Entry): string | undefined {
-  const hosts = new Set(
-    target.backends.flatMap(({ member }) => (member?.knowsFloating ? [] : (member?.node ?? []))),
-  );
-  if (hosts.size === 0) return undefined;
-  return `the version of weir on ${[...hosts].join(', ')} is too old for clients of ${on}: upgrade it`;
 }

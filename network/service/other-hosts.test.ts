@@ -6,7 +6,7 @@ import { container, run, serviceHost } from './service.test-support.ts';
 
 const KEY = 'app/web:80/tcp';
 const LABELS = { 'weir.service': 'web:80', 'weir.publish': '8080:80' };
-const far = container('far', LABELS, { node: 'node2', acceptsRelay: true });
+const far = container('far', LABELS, { node: 'node2' });
 
 test('a host without containers of the network publishes the port, and takes no address', async () => {
   const host = await serviceHost();

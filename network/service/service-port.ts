@@ -9,7 +9,7 @@
  */
 import { cidrContains, parseCidr } from '../../base/core/index.ts';
 import type { BackendStates } from './backend-states.ts';
-import type { BalancedPort, Member, Networks } from './contract.ts';
+import type { BalancedPort, Networks } from './contract.ts';
 import type { KnownService } from './known-services.ts';
 import type { PeerBackend } from './peer-ports.ts';
 import { invalid } from './port.ts';
@@ -146,8 +146,7 @@ export function balancedPort(
         address,
         port: target,
         weight,
-        ...(member?.node !== undefined && { isRemote: true as const }),
-        ...(acceptsRelay(member, port) && { acceptsRelay: true as const }),
+        ...(member?.node !== undefined && { isRemote: true as const, acceptsRelay: true as const }),
       })),
     ),
     ...(ofPeers.length > 0 && { backends: ofPeers, isOnPeers: true }),
@@ -166,16 +165,6 @@ export function peersInUse(
 ): PeerBackend[] {
   const healthy = peers.filter(({ state }) => state === 'healthy');
   return healthy.length === 0 || backends.some((backend) => isUsable(backend, states)) ? [] : healthy;
-}
-
-/**
- * Whether this host may relay a client of a published port, which means to forward it to the other host on which a
- * backend runs. That host accepts such clients only for ports that it regards as published. A host with an older weir
- * does not know floating addresses, so it refuses the clients of a port that is published only on a floating address.
- */
-function acceptsRelay(member: Member | undefined, { publish, floating = [] }: ServicePort): boolean {
-  if (member?.acceptsRelay !== true) return false;
-  return member.knowsFloating === true || publish.length > 0 || floating.length === 0;
 }
 
 /**

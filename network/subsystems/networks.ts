@@ -54,7 +54,6 @@ export const networksSubsystem = defineSubsystem({
         dockerPools: () => dockerPools(dockerd.current(), settings),
         networkSubnets: () => networks.list().flatMap(({ pools }) => pools),
         hostRoutes: () => hostRoutes(netlink),
-        legacySubnets: networks.legacySubnets(),
         log: log.child('ipam'),
         claims: async (subnet, container) => addressEvents.onRequest.emit(subnet, container)[0],
         reclaim: async (subnet) => addressEvents.onFull.emit(subnet)[0] ?? false,

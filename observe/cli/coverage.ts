@@ -6,7 +6,7 @@
  * Hosts with the same cause share a line, such as "the observations of host a cover only the last …: the history begins
  * then".
  */
-import { type Client, CommandError, durationText, printable } from '../../base/command/index.ts';
+import { type Client, durationText, printable } from '../../base/command/index.ts';
 import type { api } from '../../base/core/index.ts';
 
 /** A line lists at most this many hosts and gaps. */
@@ -90,17 +90,11 @@ function missingLines(hosts: readonly api.UnavailableHost[]): string[] {
 
 /** Returns printable lines: one if all hosts cover the `wanted` seconds, and at most ten. */
 export function coverageLines({ hosts, unavailable }: Omit<api.History, 'edges'>, wanted: number): string[] {
-  const earlier = hosts.filter(({ reason }) => reason === 'unknown');
-  const known = hosts.filter(({ reason }) => reason !== 'unknown');
   const lines = [
-    ...timeLines(known, wanted, earlier.length + unavailable.length === 0),
-    ...gapLines(known),
+    ...timeLines(hosts, wanted, unavailable.length === 0),
+    ...gapLines(hosts),
     ...missingLines(unavailable),
   ];
-  if (earlier.length > 0)
-    lines.push(
-      `${hostsText(earlier, ['has', 'have'])} an earlier release: the observations may cover less time and include failed connections, and labels cannot tell projects apart`,
-    );
   return lines.map(printable);
 }
 
@@ -116,18 +110,9 @@ function cutTo(wanted: number, host: api.ObservedTime): api.ObservedTime {
   return { ...host, seconds: Math.min(host.seconds ?? 0, wanted), gaps };
 }
 
-/** Whether a call failed because the agent is too old to have its route. */
-export const isEarlierRelease = (error: unknown): boolean =>
-  error instanceof CommandError && error.code === 'PATH_NOT_FOUND';
-
 /** Returns the lines for a suggestion from the last `wanted` seconds, of all hosts or of `only` one. */
 export async function suggestionCoverage(client: Client, wanted: number, only?: string): Promise<string[]> {
-  try {
-    const all = await client.call('getSuggestionCoverage');
-    const hosts = all.filter(({ node }) => node === (only ?? node));
-    return coverageLines({ hosts: hosts.map((host) => cutTo(wanted, host)), unavailable: [] }, wanted);
-  } catch (error) {
-    if (!isEarlierRelease(error)) throw error;
-    return ['the agent has an earlier release: the observations cover at most the time since it started'];
-  }
+  const all = await client.call('getSuggestionCoverage');
+  const hosts = all.filter(({ node }) => node === (only ?? node));
+  return coverageLines({ hosts: hosts.map((host) => cutTo(wanted, host)), unavailable: [] }, wanted);
 }

@@ -166,7 +166,6 @@ export class RequestLog {
         withNames({ ...side, ...portAndTime }).map(({ peer, address }): Side => {
           const { resolved: _resolved, ...rest } = side;
           if (address === undefined) return rest;
-          delete rest.isUnnamed;
           return { ...rest, peer, address };
         }),
       );

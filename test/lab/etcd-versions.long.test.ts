@@ -72,7 +72,7 @@ const shared = lab(
   },
   async (host) => {
     for (const each of cluster.hosts) install(each, OLD);
-    for (const each of cluster.hosts) await restartAgent(each, peer('release-c8f1c6d2'));
+    for (const each of cluster.hosts) await restartAgent(each, peer('release-9e541de7'));
     await cluster.unite();
     await eventually(() => setPolicy(host, RULES));
   },

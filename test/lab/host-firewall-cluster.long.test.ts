@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
-import { peer } from '../support/peers.ts';
 import { callApi, setPolicy, statusOf } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { compile } from './compile.ts';
@@ -14,7 +13,6 @@ import type { LabNamespace } from './namespace.ts';
 import { createOnAll } from './network-tests.ts';
 
 /** A release without the host firewall. */
-const FORMER = peer('release-a5d2c4af');
 const [EDGE, CLIENT] = ['192.168.80.1', '192.168.80.67'];
 /** Ports of the first host: a process, a container there, and a backend on the second host. */
 const [PROCESS, LOCAL, RELAYED] = [8000, 8100, 8200];
@@ -141,22 +139,4 @@ test('a host that boots without etcd keeps its rules, and knows the other hosts'
   await cluster.startAgent(1, []);
   await expectPorts([from('the other host', edge)], [from('outside', outside)]);
   await cluster.startAgent(0, []);
-});
-
-test('a rule for hosts is refused while a host of the former release runs', async (edge) => {
-  await importRules();
-  const back = cluster.hosts[1]!;
-  await back.killAgent();
-  await back.spawnAgent(['--node-name', 'node2'], `${FORMER}/bin/weir`).ready();
-  await eventually(async () => {
-    const nodes = await callApi<api.Node[]>(edge, '/v1/nodes');
-    assert.deepEqual(
-      nodes.map(({ version, labels }) => [version !== '', labels]),
-      [
-        [true, []],
-        [true, undefined],
-      ],
-    );
-  });
-  await assert.rejects(setPolicy(edge, [hostRule({})]), /weir on node2 has no host firewall/);
 });

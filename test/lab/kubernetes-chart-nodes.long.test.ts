@@ -64,9 +64,9 @@ describe('the chart', () => {
     });
   });
 
-  describe('on nodes that version 0.2.0 has installed by hand', () => {
+  describe('on nodes that the previous release has installed by hand', () => {
     before(async () => {
-      const release = peer('release-88c22c47');
+      const release = peer('release-9e541de7');
       cluster = await startCluster({
         name: 'hand',
         nodes: 2,

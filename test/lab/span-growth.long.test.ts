@@ -67,13 +67,13 @@ test('a stack that starts on three hosts at once has one subnet for each cluster
   await assert.rejects(hosts[0]!.weir(...create, '--internal'), /exists already/);
 });
 
-test('a network of 0.4.0 grows while a host of 0.4.0 uses it', async () => {
+test('a network of 0.5.0 grows while a host of 0.5.0 uses it', async () => {
   await using cluster = await ClusterLab.start('grown1', 'grown2', 'grown3');
-  const [old, first, second] = cluster.hosts as [LabHost, LabHost, LabHost];
+  const [old, , second] = cluster.hosts as [LabHost, LabHost, LabHost];
   for (const host of cluster.hosts) await importLabImage(host);
   // A /26 has address blocks for two hosts.
   const flags = ['--node-name', 'node1', '--node-prefix-length', '26', ...cluster.flags];
-  const former = old.spawnAgent(flags, `${peer('release-5d44c1eb')}/bin/weir`);
+  const former = old.spawnAgent(flags, `${peer('release-9e541de7')}/bin/weir`);
   await former.ready();
   for (const index of [1, 2]) await cluster.startAgent(index);
   await createOnAll(cluster.hosts, 'shop');
@@ -92,10 +92,7 @@ test('a network of 0.4.0 grows while a host of 0.4.0 uses it', async () => {
     for (const host of cluster.hosts) all.push(await start(host, network, { network }));
   assert.equal(new Set(addresses.shop.map((address) => prefixAround(address, 26).text)).size, 2);
   await expectConnected('shop', cluster.hosts, addresses.shop);
-  await expectConnected('inner', [first, second], addresses.inner.slice(1));
-  await eventually(async () =>
-    assert.match((await second.attemptWeir('status')).stdout, /node1 lacks its subnet/),
-  );
+  await expectConnected('inner', cluster.hosts, addresses.inner);
   await former.stop();
   await cluster.startAgent(0);
   await second.killAgent();

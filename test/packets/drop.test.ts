@@ -9,7 +9,7 @@ const OTHERS = ['drop.test.ts', 'fuzz.test.ts'];
 /** Drop reasons that no test packet can cause. */
 const BEYOND_TESTS = [
   'DROP_NONE',
-  'DROP_MAPPING_LOST', // only earlier versions report it
+  'DROP_MAPPING_LOST', // its number is only reserved
   'DROP_NAME_LIMIT', // only the agent reports it
   'DROP_BLOCKED_DOMAIN', // only the agent reports it
   'DROP_DNS_NAME', // only the agent reports it: test/lab/dns-rules.test.ts

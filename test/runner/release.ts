@@ -36,7 +36,7 @@ const STEPS: Record<string, (context: Context) => Promise<unknown>> = {
   node: ({ runner, command }) =>
     runner.step("tests with this machine's Node.js", ['scripts/test', '--node', '--resume', command.word]),
   long: MODES.long,
-  upgrade: (context) => MODES.long(only(context, 'rolling-upgrade')),
+  upgrade: (context) => MODES.long(only(context, 'rolling-upgrade', 'old-releases')),
   'dockerd-26': (context) => runWithDockerd(context, '26'),
   'dockerd-28': (context) => runWithDockerd(context, '28'),
   // The next two steps run the long files with tests that the step `long` skips.

@@ -4,7 +4,7 @@
  *
  * A call consists of the relay's arguments, an empty word, its CNI_ variables as NAME=VALUE, an empty word, and its
  * standard input. Each word ends with a zero byte. The answer is the exit code as one digit, and then the output. The
- * digit 2 is only for Podman's start hook, and means that the container must not start. An older agent never sends it.
+ * digit 2 is only for Podman's start hook, and means that the container must not start.
  */
 
 export interface Call {

@@ -91,17 +91,6 @@ async function restarted(hasChanged: () => Promise<boolean>): Promise<void> {
   }
 }
 
-/**
- * Returns the node's state. An agent of an earlier version, installed from a package, lacks this call; the result is
- * then empty.
- */
-export function describeNode(agent: MembershipOptions['agent']): Promise<api.KubernetesNodeState> {
-  return agent.call('getKubernetesNode').catch((error: unknown) => {
-    if (hasCode(error, 'PATH_NOT_FOUND')) return {};
-    throw error;
-  });
-}
-
 export class Membership {
   readonly #options: MembershipOptions;
   readonly #started: number;
@@ -133,7 +122,7 @@ export class Membership {
       await this.#markFormer(state);
       state = await this.#read();
     }
-    const facts = await this.#facts(state, await describeNode(this.#options.agent), false);
+    const facts = await this.#facts(state, await this.#options.agent.call('getKubernetesNode'), false);
     const { stale, formers, token, dockerHosts } = state;
     // This node is in `stale` if it belonged to a cluster that has been replaced. It is in `formers` if it has lost its
     // state, and the cluster still lists the host that it was before.
@@ -156,7 +145,10 @@ export class Membership {
    * network. Resolves to whether the next call is due soon.
    */
   async serve(): Promise<boolean> {
-    const [status, { cluster: own }] = [await this.#clusterStatus(), await describeNode(this.#options.agent)];
+    const [status, { cluster: own }] = [
+      await this.#clusterStatus(),
+      await this.#options.agent.call('getKubernetesNode'),
+    ];
     const state = await this.#read();
     if (status === undefined || status.state === 'failure') return true;
     if (own !== undefined && own.id !== state.cluster) return true;
@@ -234,7 +226,7 @@ export class Membership {
   /** Implements `enter` for an agent that is in a cluster already. */
   async #enterAsMember({ managed, state: health }: api.ClusterStatus): Promise<string | undefined> {
     const { node, agent } = this.#options;
-    const [described, state] = [await describeNode(agent), await this.#read()];
+    const [described, state] = [await agent.call('getKubernetesNode'), await this.#read()];
     const [own, hasQuorum] = [described.cluster, health !== 'failure'];
     if (own === undefined && managed && !hasQuorum && state.stale.has(node))
       return (await this.#clusterAnswers(state)) ? this.#leave() : 'the recovered cluster to answer';
@@ -281,7 +273,7 @@ export class Membership {
     if (own === undefined) await agent.call('createCluster', { query: { address } });
     else await agent.call('recoverCluster', { query: {}, timeoutMs: 0 });
     log(`recovered the cluster with revision ${facts.revision} of the policy, the newest of all nodes`);
-    await restarted(async () => (await describeNode(agent)).cluster?.id !== own?.id);
+    await restarted(async () => (await agent.call('getKubernetesNode')).cluster?.id !== own?.id);
     return this.#enterAfterRestart();
   }
 

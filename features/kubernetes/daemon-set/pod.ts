@@ -24,7 +24,7 @@ import {
   startOnNode,
   supplyLoopback,
 } from './host.ts';
-import { describeNode, Membership, type MembershipOptions } from './membership.ts';
+import { Membership, type MembershipOptions } from './membership.ts';
 import { Roster } from './roster.ts';
 
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';
@@ -192,7 +192,7 @@ class Pod {
       return this.#report(`waiting for ${awaited}`, EVERY_MS.waiting);
     }
     await this.#install();
-    const { obstacle } = await describeNode(this.#parts.agent);
+    const { obstacle } = await this.#parts.agent.call('getKubernetesNode');
     if (obstacle === undefined) writeFileSync(READY, '');
     else rmSync(READY, { force: true });
     const isBusy = await this.#membership.serve();
@@ -223,7 +223,7 @@ class Pod {
     // is not this pod's.
     const keepsInstallation = isCurrent ? !isRepair : this.#agent === undefined;
     if ((await agent.call('getKubernetes')).role === 'node' && keepsInstallation) return;
-    supplyLoopback((await describeNode(agent)).binDir ?? binDir);
+    supplyLoopback((await agent.call('getKubernetesNode')).binDir ?? binDir);
     const request = JSON.parse(wanted) as api.KubernetesInstallRequest;
     const text = await install({ ...request, token: readAccount('token'), tokenFile: TOKEN });
     log(text.trimEnd());

@@ -73,7 +73,7 @@ function healthStatus(parts: Sources): api.Component {
   if (problems.length > 0)
     return { state: 'warning', message: [...problems.slice(0, SHOWN), ...more].join('; ') };
   const count = all.filter(({ state }) => state === 'reachable').length;
-  const others = count < all.length ? ', the others are not probed yet or have an older version' : '';
+  const others = count < all.length ? ', the others are not probed yet' : '';
   return { state: 'ok', message: `${count} of ${all.length} other hosts answer${others}` };
 }
 

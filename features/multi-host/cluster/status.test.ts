@@ -31,6 +31,27 @@ for (const [condition, ipv4, nodeAddress, advice] of [
     assert.match((await kvstore()).message, advice);
   });
 
+test('the status names the hosts with a release before the previous one, and what to do', () => {
+  const lineWith = (...versions: string[]) =>
+    clusterChecks(
+      sketchOf<Parameters<typeof clusterChecks>[0]>({
+        config: { nodeName: 'one', nodeAddress: '10.0.0.2' },
+        datapath: {
+          uplinks: { current: [], addresses: () => ['10.0.0.2'] },
+          hosts: { list: () => new Map() },
+        },
+        cluster: { nodes: { list: () => versions.map((version, at) => ({ name: `host${at}`, version })) } },
+      }),
+    ).node();
+  assert.equal(lineWith('', '0.5.0', '0.10.0', '1.0.0').state, 'ok');
+  const { state, message } = lineWith('0.5.0', '0.4.0', '0.1.0');
+  assert.equal(state, 'warning');
+  assert.match(
+    message,
+    /of host1 \(0\.4\.0\), host2 \(0\.1\.0\) is too old .*: upgrade it to 0\.5\.0 first, or .* reboot$/,
+  );
+});
+
 test('the status of a cluster without quorum names recover also if the member of this host does not start', () => {
   const member = { url: '', role: 'unreachable', version: '', bytes: 0, message: '' } as const;
   assert.match(judge([member], { managed: true, hasProblems: true }).message, /`weir cluster recover`/);

@@ -1,11 +1,19 @@
 /**
- * Builds two lines of `weir status`. `node` shows this host's name and address, and warns about a missing address or a
- * fallback to VXLAN. `kvstore` shows whether this host's own store and the cluster's etcd work, and what to do if not.
+ * Builds two lines of `weir status`. `node` shows this host's name and address, and warns about a missing address, a
+ * fallback to VXLAN or a host that is too old. `kvstore` shows whether this host's own store and the cluster's etcd
+ * work, and what to do if not.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type api, describeError, distantTimeout, errorParts } from '../../../base/core/index.ts';
+import {
+  type api,
+  describeError,
+  distantTimeout,
+  errorParts,
+  isTooOld,
+  UPGRADE_ADVICE,
+} from '../../../base/core/index.ts';
 import type { Store } from '../../../base/kvstore/index.ts';
-import { type Cluster, type ManagedCluster, validityProblem } from '../../../cluster/index.ts';
+import { type Cluster, type ManagedCluster, type Node, validityProblem } from '../../../cluster/index.ts';
 import type { Datapath } from '../../../network/datapath/index.ts';
 import { addressOfNode, hasAddress, missingJoinedAddress } from '../../../network/index.ts';
 import type { NetworkConfig } from '../../../network/settings.ts';
@@ -55,10 +63,23 @@ function node(parts: Sources): api.Component {
   );
   const native = routing === 'native' ? ['native routing'] : [];
   const warnings = tunnels.length > 0 ? [`VXLAN is used to ${tunnels.join(', ')}`] : [];
+  warnings.push(...oldHostsWarning(parts.cluster?.nodes.list() ?? []));
   return {
-    state: tunnels.length > 0 ? 'warning' : 'ok',
+    state: warnings.length > 0 ? 'warning' : 'ok',
     message: [nodeName, address, ...native, ...warnings].join(', '),
   };
+}
+
+/**
+ * Names the hosts with a release before the previous one. Refusing to start would stop this host's containers from
+ * starting too, so the agent keeps running beside them.
+ */
+function oldHostsWarning(nodes: readonly Node[]): string[] {
+  const old = nodes
+    .filter(({ version }) => isTooOld(version))
+    .map(({ name, version }) => `${name} (${version})`);
+  if (old.length === 0) return [];
+  return [`the weir of ${old.join(', ')} is too old to work with this one: ${UPGRADE_ADVICE}`];
 }
 
 /**

@@ -106,7 +106,7 @@ export class ClusterBackends {
       if (backend === undefined || networkId === undefined) continue;
       const at = path.indexOf('/');
       const [node, address] = [path.slice(0, at), path.slice(at + 1)];
-      const { containerId, endpoint, state, acceptsRelay, knowsFloating } = backend;
+      const { containerId, endpoint, state } = backend;
       const key = endpoint ?? `${node}/${containerId}/${networkId}`;
       const addresses = [...(found.get(key)?.member.addresses ?? []), address];
       const labels = declarationLabels(backend);
@@ -119,8 +119,6 @@ export class ClusterBackends {
           labels,
           addresses,
           node,
-          ...(acceptsRelay && { acceptsRelay }),
-          ...(knowsFloating && { knowsFloating }),
         },
         state: isLost(node, boot) ? 'unhealthy' : state,
       });

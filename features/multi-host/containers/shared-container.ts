@@ -16,22 +16,15 @@ export interface SharedBackend extends Declaration {
    * networks.
    */
   defined?: string;
-  /**
-   * Whether its host accepts connections that another host has received on a published port and relays to this container.
-   * Hosts of earlier versions omit it.
-   */
+  /** Only weir 0.5.0 reads these two. Without them, it forwards no outside clients to this container. */
   acceptsRelay?: true;
-  /**
-   * Whether its host accepts connections that another host has received on a floating address. Hosts of earlier versions
-   * omit it.
-   */
   knowsFloating?: true;
 }
 
 /** A container's address, as other hosts need to know it. */
 export interface SharedContainer {
   name: string;
-  /** The short ID, which is a DNS name and the default host name. Hosts of version 0.4.0 omit it. */
+  /** The short ID, which is a DNS name and the default host name. */
   id?: string;
   /** Further DNS names on this network. */
   aliases?: readonly string[];
@@ -48,7 +41,6 @@ export interface SharedContainer {
   host: string;
   /**
    * A number that changes when the container's host reboots. If probes report another number, the container is gone.
-   * Hosts of earlier versions omit it.
    */
   boot?: number;
   /** The services that the container declares, if any. */

@@ -9,7 +9,6 @@ import type { DockerNetworkSpec, NetworkSettings } from '../../../network/endpoi
  */
 export const COPY_LABEL = 'weir.copy';
 
-/** Hosts of version 0.4.0 ignore `further` and `isFixed`, and assign addresses only from the subnets in `IPAM`. */
 export interface SharedNetwork extends DockerNetworkSpec {
   /** The network's ID on the host that has published it. A later network with the same name has another origin. */
   origin?: string;

@@ -76,7 +76,7 @@ export class NetworkSubnets {
 
   /**
    * Adds the further subnets of the cluster's network to this host's. Writes what the record lacks, as after etcd was
-   * restored or a host of an earlier version has published the network. Returns the problems for `weir status`.
+   * restored, or if weir 0.4.0 has published the network. Returns the problems for `weir status`.
    */
   async compare({ id, name }: Common, spec: SharedNetwork): Promise<string[]> {
     const { shared } = this.#options;
@@ -99,7 +99,7 @@ export class NetworkSubnets {
     return this.#options.nodes.list().flatMap(({ name, subnets, isLocal }) => {
       const missing = further.find((subnet) => !subnets.includes(subnet));
       if (isLocal || missing === undefined || !subnets.includes(first)) return [];
-      return `${name} lacks its subnet ${missing}: upgrade weir there, or see its \`weir status\``;
+      return `${name} lacks its subnet ${missing}: see its \`weir status\``;
     });
   }
 

@@ -57,7 +57,7 @@ export class HostHealth {
     this.prober.onChange.add(() => this.onChange.emit());
   }
 
-  /** Returns the probe results for a host, or undefined if its version does not answer probes. */
+  /** Returns the probe results for a host, or undefined if it does not answer probes yet. */
   of(node: string): ProbedHost | undefined {
     return this.prober.hosts.get(node);
   }

@@ -25,7 +25,7 @@ export interface ProbingOptions {
   paths: () => ReadonlyMap<string, HostPath>;
   /** Whether a network of the cluster has IPv6. */
   hasIpv6: () => boolean;
-  /** Whether the version of a host answers probes. */
+  /** Whether a host answers probes. */
   answers: (node: string) => boolean;
   local: Pick<Store, 'get' | 'put'>;
   supervisor: Supervisor;

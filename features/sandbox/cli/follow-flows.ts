@@ -4,7 +4,7 @@
  * "gap", so that a report can say that it is incomplete.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Client, CommandError } from '../../../base/command/index.ts';
+import type { Client } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 
 /**
@@ -13,8 +13,6 @@ import type { api } from '../../../base/core/index.ts';
  */
 export const RESTARTED = 'weir agent has restarted';
 
-/** An agent before 0.5.0 cannot be asked to read its proxy's log, but does so within this time. */
-const OLDER_AGENT_MS = 350;
 const RETRY_MS = 500;
 /** The time that an agent has to come back after the end of a sandbox. */
 const RESTART_MS = 30_000;
@@ -43,10 +41,7 @@ function errorMessage(error: unknown): string {
 
 /** Has the agent record the requests that its proxies have logged so far. Resolves to why some may still be missing. */
 export async function flushFlows(client: Client): Promise<string | undefined> {
-  const { isComplete } = await client.call('flushFlows').catch((error: unknown) => {
-    if (!(error instanceof CommandError && error.code === 'PATH_NOT_FOUND')) throw error;
-    return sleep(OLDER_AGENT_MS, { isComplete: true });
-  });
+  const { isComplete } = await client.call('flushFlows');
   return isComplete ? undefined : "the agent could not read the proxy's log in time";
 }
 

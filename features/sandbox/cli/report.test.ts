@@ -67,12 +67,10 @@ async function reportAfterFlush(...answers: ((response: ServerResponse) => void)
 
 const flushed = (isComplete: boolean) => (response: ServerResponse) =>
   void response.end(JSON.stringify({ isComplete }));
-const ofOlderAgent = (response: ServerResponse): void =>
-  void response.writeHead(404).end(JSON.stringify({ code: 'PATH_NOT_FOUND', message: 'no such route' }));
 const hangUp = (response: ServerResponse): void => void response.destroy();
 
-test("a report waits until the agent has read the proxy's log, also after a restart and with an older agent", async () => {
-  for (const answers of [[flushed(true)], [hangUp, flushed(true)], [ofOlderAgent]]) {
+test("a report waits until the agent has read the proxy's log, also after a restart", async () => {
+  for (const answers of [[flushed(true)], [hangUp, flushed(true)]]) {
     const { isComplete, denied } = await reportAfterFlush(...answers);
     assert.deepEqual([isComplete, denied.map(({ kind }) => kind)], [true, ['request']]);
   }

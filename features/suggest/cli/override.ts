@@ -18,7 +18,7 @@ import type { OverrideOptions } from './labels.ts';
 export interface Target extends Destination {
   /** Docker's API and its containers; undefined if Docker does not answer. */
   host: { docker: compose.Docker; containers: compose.ListedContainer[] } | undefined;
-  /** Whether the agent keeps records of written rules. One of an earlier release may not. */
+  /** Whether the agent's records of written rules could be read. */
   isRecorded: boolean;
 }
 
@@ -30,8 +30,8 @@ const SCRATCH = /^\/(tmp|run|dev|var\/(tmp|run|cache|log|lock))(\/|$)|__pycache_
 const shown = (path: string): string => (path.startsWith(`${process.cwd()}/`) ? relative('.', path) : path);
 
 /**
- * Connects to Docker. Returns undefined if the agent is of an earlier release or the user has no access to Docker; the
- * project is then found from the files alone.
+ * Connects to Docker. Returns undefined if the user has no access to the agent's records or to Docker; the project is
+ * then found from the files alone.
  */
 async function openHost(adoption: api.Adoption | undefined): Promise<Target['host']> {
   if (adoption === undefined) return undefined;

@@ -27,7 +27,7 @@ test('a step replaces that remark also in the trace of another host', () => {
   assert.equal(withStep(merged, STEP).reason, `a published port; on host two, ${INGRESS}`);
 });
 
-test('a step keeps the whole reason of a host with an earlier release', () => {
+test('a step keeps the whole reason of a result without a reason of the policy', () => {
   const merged = mergeTraces([{ node: 'two', result: toApiResult(fromWorld) }]);
   assert.equal(withStep(merged, STEP).reason, `a published port; on host two, ${fromWorld.reason}`);
 });

@@ -52,7 +52,7 @@ export interface HostQuery extends ParsedTrace {
   destinationNetwork?: string;
   /** If `side` is set: the address of the container on the other host. */
   peerAddress?: string;
-  /** If `side` is set: the name of that container. A host with weir 0.3.0 does not send it. */
+  /** If `side` is set: the name of that container. */
   peerName?: string;
 }
 

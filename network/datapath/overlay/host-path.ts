@@ -126,7 +126,7 @@ export function tunnelBytes(address: string | undefined): number {
 
 /**
  * Returns the unencrypted path to a host: native routing if both hosts have that setting and share an Ethernet segment,
- * otherwise VXLAN. A host whose version has no native routing publishes no `links`, and so gets VXLAN.
+ * otherwise VXLAN.
  */
 export function pathTo(host: HostFacts, view: View): HostPath {
   const { address, routing } = host;

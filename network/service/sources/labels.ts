@@ -39,7 +39,7 @@ export function parseLabels(labels: Member['labels']): LabelledPort[] {
 
 /**
  * Splits a valid `weir.publish` into the entries for all addresses of the host, such as `8080:80`, and those with a
- * range or address, such as `lan:80:80`. Hosts with an earlier version of weir can read only the first kind.
+ * range or address, such as `lan:80:80`.
  */
 export function splitPublish(value: string): { publish?: string; floating?: string } {
   const items = splitList(value);

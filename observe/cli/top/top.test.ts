@@ -92,15 +92,6 @@ test('top has rates also if the history covers no whole second', async () => {
   assert.match((await agent.weir('top tool')).out, / 3.0\/s\n$/);
 });
 
-test('top says in one line that an earlier release has no history', async () => {
-  await using agent = await fakeAgent({
-    'GET /v1/history?seconds=5': refuse(404, { code: 'PATH_NOT_FOUND', message: 'no such path' }),
-  });
-  const { code, err } = await agent.weir('top');
-  assert.equal(code, 1);
-  assert.match(err, /^weir: the agent has an earlier release, which keeps no history .*\n$/);
-});
-
 /** Runs top in a terminal until `onFrame` returns true. */
 async function watch(
   socket: string,

@@ -16,7 +16,6 @@ import {
 } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 import { coverageLines } from '../coverage.ts';
-import { readHistory } from '../history.ts';
 import { type Column, COLUMNS, type View } from './columns.ts';
 import { selectEdges, type Selection } from './selection.ts';
 
@@ -103,7 +102,11 @@ async function watch(
     screen.draw((size) => frame(history, options, problems, size));
     try {
       await sleep(REFRESH_MS, undefined, { signal });
-      history = await readHistory(client, RATE_SECONDS, { signal, timeoutMs: LIVE_TIMEOUT_MS });
+      history = await client.call('getHistory', {
+        query: { seconds: RATE_SECONDS },
+        signal,
+        timeoutMs: LIVE_TIMEOUT_MS,
+      });
       problems = [];
     } catch (error) {
       if (signal.aborted) return;
@@ -115,11 +118,11 @@ async function watch(
 
 export async function top(io: Io, client: Client, options: TopOptions): Promise<void> {
   const { since, output } = options;
-  const history = await readHistory(client, since ?? RATE_SECONDS, { signal: io.interrupted }).catch(
-    (error: unknown) => {
+  const history = await client
+    .call('getHistory', { query: { seconds: since ?? RATE_SECONDS }, signal: io.interrupted })
+    .catch((error: unknown) => {
       throw io.interrupted.aborted ? new CommandError('interrupted') : error;
-    },
-  );
+    });
   const screen = since === undefined && output === undefined ? io.openScreen?.() : undefined;
   if (screen === undefined) return printOnce(io, history, options);
   try {
