@@ -8,7 +8,7 @@
  * Among the numbers, the endpoint 0 means any end that is not a container on this host. Rule 0 means that no rule has
  * matched.
  */
-import { type api, TCP } from '../base/core/index.ts';
+import { type api, HTTPS_PORT, TCP } from '../base/core/index.ts';
 import { CtState, DropReason, EventType } from '../bpf/index.ts';
 import { labelledCluster, isMeshIdentity, RESERVED } from '../base/identity/index.ts';
 import { CT_STATES, DIRECTIONS, OBSERVATION_POINTS, POLICY_MATCHES } from './event.ts';
@@ -17,7 +17,6 @@ import { type FlowKind, assembleFlow, type Occurrence } from './occurrence.ts';
 import { hasPorts, icmpName, isIcmp, protocolName, tcpFlagNames } from './protocol.ts';
 
 const NO_LABELS: string[] = [];
-const HTTPS_PORT = 443;
 
 /** A container of this host, of another one, or of another cluster. */
 export interface FlowContainer extends Pick<

@@ -253,7 +253,6 @@ export {
   ineffectiveDenials,
   type NameDenial,
   narrowDenials,
-  WEB_PORTS,
 } from './declared/egress-deny.ts';
 export { ENDED_LABEL } from './declared/sandbox-labels.ts';
 export {

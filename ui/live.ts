@@ -4,7 +4,7 @@
  * at most a few times a second, however many flows arrive.
  */
 import type { api } from '../base/core/index.ts';
-// past the index: it would not load in a browser
+// past the index: the index needs Node.js
 import { describeUnavailable } from '../base/core/no-answer.ts';
 import { type Answer, HistoryReader } from './history.ts';
 import { get, open } from './http.ts';

@@ -1,19 +1,9 @@
 /** Parses and formats lengths of time, such as 1h30m, for the options and the output of commands. */
+// past the index: loading it would delay each command
+import { parseDuration } from '../core/duration.ts';
 import { usage } from './command-error.ts';
 
-const UNITS: Record<string, number> = { ms: 0.001, s: 1, m: 60, h: 3_600, d: 86_400, w: 604_800 };
-const PART = /(\d{1,15}(?:\.\d+)?) ?(ms|[smhdw]) ?/gy;
 const MAX_SECONDS = 3_650 * 86_400;
-
-/** Returns the seconds, or undefined if the text is no length of time. Letter case does not matter. */
-export function parseDuration(original: string): number | undefined {
-  const text = original.trim().toLowerCase();
-  if (text === '' || text.replace(PART, '') !== '') return undefined;
-  return [...text.matchAll(PART)].reduce(
-    (sum, [, count, unit = '']) => sum + Number(count) * UNITS[unit]!,
-    0,
-  );
-}
 
 /** Parses the value of --since for commander, and returns whole seconds. */
 export function sinceSeconds(text: string): number {

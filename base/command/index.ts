@@ -10,7 +10,9 @@ export { show, withOutput, type OutputOptions, type ListCommand, addListCommand 
 export { facts, table, hostPort } from './table.ts';
 export { openScreen, type Screen, type Size } from './screen.ts';
 export { addHostOption, emptyProgram, execute } from './execute.ts';
-export { durationText, forSeconds, parseDuration, sinceSeconds } from './duration.ts';
+// past the index: loading it would delay each command
+export { parseDuration } from '../core/duration.ts';
+export { durationText, forSeconds, sinceSeconds } from './duration.ts';
 export { Dialog } from './dialog.ts';
 export { inCluster } from './in-cluster.ts';
 export { isUnmatched } from './unmatched.ts';

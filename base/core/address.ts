@@ -81,17 +81,6 @@ export function addressFromBytes(bytes: Uint8Array, offset = 0): string {
   return new ipaddr.IPv6([...bytes.subarray(offset, end)]).toRFC5952String();
 }
 
-/** Returns a copy with all bits after the first `length` cleared. */
-function mask(bytes: Buffer, length: number): Buffer {
-  return Buffer.from(
-    bytes.map((byte, i) => byte & (0xff00 >> Math.min(8, Math.max(0, length - i * 8))) & 0xff),
-  );
-}
-
-function formatBytes(bytes: Buffer): string {
-  return addressFromBytes(bytes.length === 16 ? bytes : Buffer.concat([MAPPED, bytes]));
-}
-
 /** The error of `parseCidr`. Its fields let a caller word the message in another way. */
 export class CidrError extends UserError {
   /** What is wrong, as words that follow the quoted text: "has host bits set". */
@@ -127,12 +116,19 @@ function parseNewCidr(text: string): Cidr {
   if (!/^(0|[1-9]\d{0,2})$/.test(digits) || Number(digits) > maxLength)
     throw bad(`the prefix length must be between 0 and ${maxLength}`);
   const length = Number(digits);
-  const bytes = unmappedBytes(base);
-  const first = length === maxLength ? base : formatBytes(mask(bytes, length));
+  const first = length === maxLength ? base : firstAddress(base, length);
   if (first !== base) throw new CidrError(text, 'has host bits set', { hint: `write ${first}/${length}` });
-  const cidr = { family, address: base, length, text: `${base}/${length}` };
-  BYTES.set(cidr, bytes);
-  return cidr;
+  return { family, address: base, length, text: `${base}/${length}` };
+}
+
+/** Clears the host bits. An IPv4-mapped result becomes an IPv4 address, so no IPv6 CIDR stands for IPv4 addresses. */
+function firstAddress(address: string, length: number): string {
+  return canonical(new Netmask(address, length).base);
+}
+
+/** Returns an address of netmask as the rest of weir writes it. */
+function canonical(address: string): string {
+  return ipFamily(address) === 4 ? address : addressFromBytes(addressBytes(address));
 }
 
 /** Whether `outer` contains every address of `inner`, a CIDR or an address. */
@@ -184,8 +180,13 @@ export function addressFromNumber(number: bigint): string {
 
 /** Returns the CIDR of the given prefix length that contains an address. */
 export function prefixAround(address: string, length: number): Cidr {
-  const host = BigInt(addressBits(ipFamily(address)) - length);
-  return parseCidr(`${addressFromNumber((addressNumber(address) >> host) << host)}/${length}`);
+  return parseCidr(`${firstAddress(address, length)}/${length}`);
+}
+
+/** Returns the highest address of a CIDR. In an IPv4 subnet, that is the broadcast address. */
+export function lastAddress(cidr: Cidr): string {
+  const { broadcast, last } = new Netmask(cidr.text);
+  return canonical(broadcast ?? last);
 }
 
 /** Smallest MTU of IPv6 (RFC 8200 section 5). Linux removes IPv6 from a device with less. */

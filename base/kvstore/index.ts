@@ -11,6 +11,7 @@ import type { EtcdOptions } from './etcd/etcd-store.ts';
 import type { EtcdMembership } from './etcd/membership.ts';
 import type { Store } from './store.ts';
 
+export { DurableJsonFile } from './json-file.ts';
 export { openEmbeddedStore } from './embedded/embedded-store.ts';
 export type { EmbeddedStoreOptions, OpenedStore } from './embedded/embedded-store.ts';
 export type { EtcdOptions } from './etcd/etcd-store.ts';

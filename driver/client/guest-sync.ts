@@ -4,7 +4,7 @@
  * the guests with Docker's API, after relevant events and every minute. It passes them to network/endpoint/guests.ts,
  * which applies their rules in the owner's namespace.
  */
-import { KeyedLock, type Supervisor, type Task } from '../../base/core/index.ts';
+import { findOwner, KeyedLock, ownerReference, type Supervisor, type Task } from '../../base/core/index.ts';
 import type { Guests, ListedGuest } from '../../network/endpoint/index.ts';
 import { isPolicyKey } from '../../policy/index.ts';
 import type { LabelledContainer } from '../labels/own-labels.ts';
@@ -13,7 +13,6 @@ import { withinMs } from './time-limit.ts';
 
 const REQUEST_MS = 10_000;
 const PERIOD_MS = 60_000;
-const MODE = 'container:';
 
 export interface GuestSyncOptions {
   docker: Pick<DockerClient, 'containers' | 'isWatching'>;
@@ -83,10 +82,8 @@ export class GuestSync {
 /** Returns the guests with their owners. Docker stores the owner's ID, or the user's text if the owner did not exist yet. */
 function guestsAmong(containers: readonly LabelledContainer[]): ListedGuest[] {
   return containers.flatMap(({ id, name, labels, networkMode = '' }) => {
-    if (!networkMode.startsWith(MODE)) return [];
-    const named = networkMode.slice(MODE.length).replace(/^\//, '');
-    const owner =
-      containers.find((each) => each.name === named) ?? containers.find((each) => each.id.startsWith(named));
-    return { id, name, labels, owner: owner?.id ?? named };
+    const reference = ownerReference(networkMode);
+    if (reference === undefined) return [];
+    return { id, name, labels, owner: findOwner(containers, reference)?.id ?? reference };
   });
 }

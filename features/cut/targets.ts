@@ -1,12 +1,11 @@
 /** Finds the names of the containers that `weir cut` was given, and refuses those on which a rule would have no effect. */
-import { type api, UserError } from '../../base/core/index.ts';
+import {
+  type api,
+  type ContainerIdentifiers as Target,
+  findContainer,
+  UserError,
+} from '../../base/core/index.ts';
 import { BRIDGES_OFF } from '../ps/index.ts';
-
-export interface Target {
-  /** Empty if it is not known. */
-  id: string;
-  name: string;
-}
 
 export interface TargetSources {
   /** Returns the containers on weir networks that this host knows without asking, with their hosts. */
@@ -16,14 +15,11 @@ export interface TargetSources {
   ps: { list(): Promise<api.ContainerList> };
 }
 
-/** A shorter ID could be a mistyped name, such as `db`. */
-const MIN_ID_LENGTH = 12;
+/** More than other commands need, because a mistyped name must not cut off another container. */
+const MIN_ID_DIGITS = 12;
 
 export function findTarget<T extends Target>(all: readonly T[], given: string): T | undefined {
-  return (
-    all.find(({ name }) => name === given) ??
-    all.find(({ id }) => given.length >= MIN_ID_LENGTH && id.startsWith(given))
-  );
+  return findContainer(all, given, MIN_ID_DIGITS);
 }
 
 /**

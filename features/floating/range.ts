@@ -7,8 +7,8 @@
 import {
   addressFromNumber,
   addressNumber,
-  cidrSize,
   ipFamily,
+  lastAddress,
   parseCidr,
   tryAddress,
   UserError,
@@ -99,7 +99,7 @@ function quoted(text: string): string {
 }
 
 export function cidrSpan(cidr: Cidr): Span {
-  return { first: cidr.address, last: after(cidr.address, cidrSize(cidr) - 1n) };
+  return { first: cidr.address, last: lastAddress(cidr) };
 }
 
 /** Returns the address that is `count` above another one. */

@@ -1,6 +1,5 @@
 /** A small JSON file with what the agent has observed. It has no decisions, so a missing or damaged one counts as empty. */
-import { readFile } from 'node:fs/promises';
-import { removeStaleTemporaries, writeDurably } from '../../base/core/index.ts';
+import { DurableJsonFile } from '../../base/kvstore/index.ts';
 
 export interface StateFile<State> {
   /** Resolves to undefined unless the file has a state that `isIntact` accepts. That function may throw. */
@@ -10,16 +9,13 @@ export interface StateFile<State> {
 }
 
 export function stateFile<State>(path: string): StateFile<State> {
+  const file = new DurableJsonFile<State>(path);
   return {
-    load: async (isIntact) => {
-      try {
-        await removeStaleTemporaries(path);
-        const state = JSON.parse(await readFile(path, 'utf8')) as State;
-        return isIntact(state) ? state : undefined;
-      } catch {
-        return undefined;
-      }
-    },
-    save: (state) => writeDurably(path, JSON.stringify(state), 0o600),
+    load: (isIntact) =>
+      file
+        .read()
+        .then((state) => (state !== null && isIntact(state) ? state : undefined))
+        .catch(() => undefined),
+    save: (state) => file.write(state),
   };
 }

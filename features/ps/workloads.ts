@@ -2,11 +2,9 @@
  * Joins what Docker and weir know about the running containers of this host. Docker also knows those on its bridges and
  * on the host's network, and weir also knows those of other runtimes.
  */
-import { Groups } from '../../base/core/index.ts';
+import { findOwner, Groups, ownerReference } from '../../base/core/index.ts';
 import type { ConnectedContainer, Privileges } from '../../driver/index.ts';
 import type { EndpointView } from '../../network/endpoint/index.ts';
-
-const GUEST_MODE = 'container:';
 
 /** A running container. */
 export interface Workload extends ConnectedContainer {
@@ -34,7 +32,7 @@ export function joinWorkloads(
     const privileges = container && privilegesOf(id);
     return { ...(container ?? ofEndpoints(own)), endpoints: own, privileges, guests: [] };
   });
-  for (const each of all) if (each.networkMode.startsWith(GUEST_MODE)) linkToOwner(each, all);
+  for (const each of all) if (ownerReference(each.networkMode) !== undefined) linkToOwner(each, all);
   return all.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
@@ -48,10 +46,10 @@ function ofEndpoints(endpoints: readonly EndpointView[]): ConnectedContainer {
 function linkToOwner(guest: Workload, all: readonly Workload[]): void {
   let owner: Workload | undefined = guest;
   for (let steps = 0; steps < all.length; steps++) {
-    if (!owner?.networkMode.startsWith(GUEST_MODE)) break;
-    const named: string = owner.networkMode.slice(GUEST_MODE.length).replace(/^\//, '');
-    owner = all.find(({ name }) => name === named) ?? all.find(({ id }) => id.startsWith(named));
-    guest.owner = owner?.name ?? named.slice(0, 12);
+    const reference: string | undefined = ownerReference(owner?.networkMode ?? '');
+    if (reference === undefined) break;
+    owner = findOwner(all, reference);
+    guest.owner = owner?.name ?? reference.slice(0, 12);
   }
   owner?.guests.push(guest);
 }

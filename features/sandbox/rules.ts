@@ -8,7 +8,7 @@
  *
  * The "sites" of a secret are the destinations to whose requests the proxy adds it.
  */
-import { type api, UserError } from '../../base/core/index.ts';
+import { type api, TLS_PORTS, UserError } from '../../base/core/index.ts';
 import type { PolicyLabels } from '../../network/endpoint/index.ts';
 import type { HostPresets } from '../../network/index.ts';
 import {
@@ -51,7 +51,6 @@ type EgressItem = NonNullable<Rule['egress']>[number];
 
 const LOCALHOST = 'localhost';
 const LOOPBACK_RANGES = ['127.0.0.1/32', '::1/128'];
-const TLS_PORTS = [443, 8443];
 const WHOLE_RANGES = ['0.0.0.0/0', '::/0'];
 const OPTIONS = { ingress: '--ingress', egress: '--allow' };
 

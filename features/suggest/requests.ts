@@ -6,6 +6,7 @@
  * Two more functions inspect the L7 rules that are in force now, called "filters". With them, the recording of
  * connections finds out what those rules have allowed.
  */
+import { HTTPS_PORT } from '../../base/core/index.ts';
 import type { SeenConnection } from '../../observe/index.ts';
 import {
   decideRequest,
@@ -21,8 +22,6 @@ import {
 } from '../../policy/index.ts';
 
 export type RequestRules = NonNullable<SeenConnection['requests']>;
-
-const HTTPS_PORT = 443;
 
 function distinct<T>(items: readonly T[], keyOf: (item: T) => string): T[] {
   return [...new Map(items.map((item) => [keyOf(item), item]))]

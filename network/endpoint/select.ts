@@ -3,27 +3,23 @@
  * endpoint's number, a container's name, or at least four characters of a container's ID. A prefix, as in
  * `ipv4:10.210.0.2`, says explicitly what kind of value it is.
  */
-import { type api, UserError } from '../../base/core/index.ts';
+import { type api, isStartOfId, selectByContainer, UserError } from '../../base/core/index.ts';
 
 type Match = (endpoint: api.Endpoint, value: string) => boolean;
 
 const PREFIXES: Record<string, Match> = {
   'container-name': (endpoint, value) => endpoint.containerName === value,
-  'container-id': (endpoint, value) => value.length >= 4 && endpoint.containerId.startsWith(value),
-  'docker-endpoint': (endpoint, value) => value.length >= 4 && endpoint.endpointId.startsWith(value),
+  'container-id': (endpoint, value) => isStartOfId(value, endpoint.containerId),
+  'docker-endpoint': (endpoint, value) => isStartOfId(value, endpoint.endpointId),
   ipv4: (endpoint, value) => endpoint.ipv4 === value,
   ipv6: (endpoint, value) => endpoint.ipv6 === value,
 };
 
-/** Returns the matchers for `id` in order of precedence. The first one that matches an endpoint is used. */
-function endpointMatchers(id: string): ((endpoint: api.Endpoint) => boolean)[] {
-  if (/^\d{1,5}$/.test(id)) return [(endpoint) => endpoint.id === Number(id)];
-  const colon = id.indexOf(':');
-  const prefix = id.slice(0, colon);
-  const [names, value] = Object.hasOwn(PREFIXES, prefix)
-    ? [[prefix], id.slice(colon + 1)]
-    : [['container-name', 'container-id'], id];
-  return names.map((name) => (endpoint) => value !== '' && PREFIXES[name]!(endpoint, value));
+function matchingEndpoints(endpoints: api.Endpoint[], id: string): api.Endpoint[] {
+  if (/^\d{1,5}$/.test(id)) return endpoints.filter((endpoint) => endpoint.id === Number(id));
+  const [, prefix = '', value = ''] = /^([^:]+):(.+)$/.exec(id) ?? [];
+  if (Object.hasOwn(PREFIXES, prefix)) return endpoints.filter((each) => PREFIXES[prefix]!(each, value));
+  return selectByContainer(endpoints, id, (each) => ({ id: each.containerId, name: each.containerName }));
 }
 
 /**
@@ -34,12 +30,10 @@ function endpointMatchers(id: string): ((endpoint: api.Endpoint) => boolean)[] {
  * `weir endpoint list --all-hosts` shows the numbers of all endpoints and the names of their containers.
  */
 export function selectEndpoints(endpoints: api.Endpoint[], id: string): api.Endpoint[] {
-  for (const matches of endpointMatchers(id)) {
-    const found = endpoints.filter(matches);
-    const containers = new Set(found.map((endpoint) => endpoint.containerId || endpoint.endpointId));
-    if (containers.size > 1) throw ambiguous(found, id);
-    if (found.length > 0) return found;
-  }
+  const found = matchingEndpoints(endpoints, id);
+  const containers = new Set(found.map((endpoint) => endpoint.containerId || endpoint.endpointId));
+  if (containers.size > 1) throw ambiguous(found, id);
+  if (found.length > 0) return found;
   throw new UserError('ENDPOINT_NOT_FOUND', `no endpoint "${id}"`, {
     hint:
       'name it by number, container name or id, or prefix:value with one of ' +

@@ -52,10 +52,10 @@ test('create is idempotent, and refuses other settings', async () => {
 test('update changes only the given settings, also of a service that labels declare', async () => {
   const { host, commands } = await commandHost();
   await run(host, container('a', { 'weir.service': 'web:80' }));
-  await commands.update({ name: 'web', affinity: '30s' });
+  await commands.update({ name: 'web', affinity: '1m30s' });
   await commands.update({ name: 'web', publish: [8080] });
   const port = host.balancer.ports.get('app/web:80/tcp');
-  assert.deepEqual([port?.affinitySeconds, port?.hostPorts, port?.backends.length], [30, [8080], 1]);
+  assert.deepEqual([port?.affinitySeconds, port?.hostPorts, port?.backends.length], [90, [8080], 1]);
   await assert.rejects(commands.update({ name: 'nothing', affinity: '30s' }), { code: 'SERVICE_NOT_FOUND' });
 });
 
@@ -186,6 +186,8 @@ for (const [change, message] of [
   [{ backends: ['[::1]:80'] }, '--backend: ::1 cannot be a backend'],
   [{ protocol: 'sctp', targetPort: 80 }, 'service db: SCTP needs the same port everywhere, not 5432 and 80'],
   [{ affinity: 'long' }, '--affinity: "long" is not a time'],
+  [{ affinity: '500ms' }, '--affinity: "500ms" is not a time'],
+  [{ affinity: '9999w' }, '--affinity: "9999w" is not a time'],
   [{ selector: ['role=db'], check: 'tcp' }, '--check has no effect: service db has no --backend'],
   [{ check: 'ping' }, '--check: "ping" is not a check'],
   [{ protocol: 'udp', check: 'tcp' }, '--check: "tcp" is not a check'],

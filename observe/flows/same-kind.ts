@@ -7,8 +7,9 @@
  * field.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { WEB_PORTS } from '../../base/core/index.ts';
 import { DropReason } from '../../bpf/index.ts';
-import { type Request, WEB_PORTS } from '../../policy/index.ts';
+import type { Request } from '../../policy/index.ts';
 import type { EventEnds, FlowEvent, RequestEvent } from '../event.ts';
 
 export function isSamePacketKind(a: FlowEvent, b: FlowEvent): boolean {

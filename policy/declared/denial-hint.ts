@@ -6,13 +6,14 @@
  * For example, `weir.egress=example.com` does not allow `www.example.com`. The denial of that name gets the hint that a
  * name does not include its subdomains, and which item to add.
  */
+import { WEB_PORTS } from '../../base/core/index.ts';
 import { HTTPS, sharesTcpPort } from '../parse/ports.ts';
 import { compileAutomaton } from '../requests/automaton.ts';
 import { parsePattern } from '../requests/pattern.ts';
 import { selectorName, selectsName } from '../resolve/dns-name.ts';
 import type { HttpRule, PortRule } from '../rule.ts';
 import { type DeniedEnds, missingCluster } from './cluster-hint.ts';
-import { DENY_LABEL, WEB_PORTS } from './egress-deny.ts';
+import { DENY_LABEL } from './egress-deny.ts';
 import { respellItem, validItem } from './item-spelling.ts';
 import { respellPath } from './path-spelling.ts';
 import type { PeerItem } from './peer-text.ts';

@@ -6,10 +6,10 @@
  * the name leads, and the entry. For example, `weir:egress-deny-at=192.0.2.7 git.example:22` denies port 22 of that address.
  * A place is an external address, `host` with the ports that it publishes, or `service` for the ports of all services.
  */
-import { ipFamily, tryAddress } from '../../base/core/index.ts';
+import { ipFamily, tryAddress, WEB_PORTS } from '../../base/core/index.ts';
 import { HTTP, sharesTcpPort } from '../parse/ports.ts';
 import type { EgressItem, Rule } from '../rule.ts';
-import { denyRules, mayLeadInside, WEB_PORTS } from './egress-deny.ts';
+import { denyRules, mayLeadInside } from './egress-deny.ts';
 
 export const PLACE_LABEL = 'weir:egress-deny-at';
 

@@ -9,7 +9,7 @@
  * as in `.example.com`, stands for that name and all names below it.
  */
 import { entityRefusal } from '../own-entities.ts';
-import { type LabelKey, UserError } from '../../base/core/index.ts';
+import { type LabelKey, UserError, WEB_PORTS } from '../../base/core/index.ts';
 import { HTTP, HTTPS, sharesTcpPort, withoutPort } from '../parse/ports.ts';
 import { hasRequest } from '../requests/denials.ts';
 import { HOUSEKEEPING, type Operations, withoutValue } from '../requests/operations.ts';
@@ -49,8 +49,6 @@ const MAX_ENTRIES = 128;
  * several paths.
  */
 const MAX_REQUESTS = 16;
-/** On these TCP ports the proxy denies a name. On the others, the datapath denies its addresses. */
-export const WEB_PORTS: readonly number[] = [80, 443, 8443];
 const WEB: readonly PortSpec[] = WEB_PORTS.map((port) => ({ port: String(port), protocol: 'TCP' }));
 const EVERY_PORT = (['TCP', 'UDP', 'SCTP'] as const).map((protocol) => ({ port: '0', protocol }));
 /** These match parts of a path's pattern: `.git` at the end of a segment, and what follows the name of a repository. */

@@ -3,7 +3,7 @@
  * allowing it bypasses the container's other egress rules. A layer has the rules of one source, such as a label or a
  * network; a connection must pass every layer (policy/rule.ts).
  */
-import { cidrContains, parseCidr, TCP, tryAddress } from '../../base/core/index.ts';
+import { cidrContains, HTTPS_PORT, parseCidr, TCP, tryAddress } from '../../base/core/index.ts';
 import { NAME_LABEL, RESERVED } from '../../base/identity/index.ts';
 import { ruleOfTexts } from '../declared/declared-rules.ts';
 import { SERVICE_LABELS } from '../declared/peer-text.ts';
@@ -17,7 +17,6 @@ import type { Peer } from '../resolve/isolation.ts';
 const VARIABLE =
   /^((?:https?|all)_proxy)=\s*(?:([a-z\d]+):\/\/)?(?:.*@)?([-\w.]+|\[[\da-f:.]+\])(?::(\d+))?(?:\/[^@]*)?\s*$/is;
 const IN_CONTAINER = /^(localhost|127\.[\d.]+|::1)$/;
-const HTTPS_PORT = 443;
 /** The ports to check if a variable has none: curl uses 1080, and most other programs use the scheme's port. */
 const DEFAULT_PORTS: Partial<Record<string, number[]>> = { http: [80, 1080], https: [HTTPS_PORT] };
 /** An arbitrary number in the range of container identities. */

@@ -7,13 +7,12 @@
  * request must pass every layer (`intersectFilters`). For example, grants for `GET /a` and for `POST /b` allow both
  * requests. A third grant for the whole port allows every request, so no filter is needed.
  */
+import { TLS_PORTS } from '../../base/core/index.ts';
 import type { DeniedName, HttpRule } from '../rule.ts';
 import { type Denials, hasRequest } from './denials.ts';
 import type { Clause, HttpFilter, NameClause, RequestFilter, TlsFilter } from './filter.ts';
 import { isHttp, type PortPart } from './port-rule.ts';
 import { hasEffect, hasMismatch, passesOtherProtocols } from './server-name.ts';
-
-export const TLS_PORTS = [443, 8443];
 
 /** The fields of a TLS filter that come from the client's label `weir.secrets`. */
 export type LabelSecrets = Pick<TlsFilter, 'secrets' | 'secretPort' | 'missing'>;

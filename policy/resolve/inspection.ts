@@ -7,6 +7,7 @@
  * This is done by rewriting the egress items with `toFQDNs`. For example, an item that allows `example.com` on all ports
  * keeps two: 443 with TLS interception, and 80 with an HTTP rule for the host `example.com`.
  */
+import { TLS_PORTS } from '../../base/core/index.ts';
 import { HTTP, HTTPS, sharesTcpPort, withoutPort } from '../parse/ports.ts';
 import { isHttp } from '../requests/port-rule.ts';
 import type { EgressItem, NameSelector, PortRule, PortSpec, Rewrite, Rule } from '../rule.ts';
@@ -15,7 +16,7 @@ import { commonSelectors, hostPattern, includesSelector, PUBLIC_NAMES, selectorN
 import type { PolicyMode } from './isolation.ts';
 import { portSetsOfRule } from './item-ports.ts';
 
-const HTTPS_PORTS: readonly PortSpec[] = [HTTPS, { port: '8443', protocol: 'TCP' }];
+const HTTPS_PORTS: readonly PortSpec[] = TLS_PORTS.map((port) => ({ port: String(port), protocol: 'TCP' }));
 const EVERY_PORT: PortRule = {
   ports: (['TCP', 'UDP', 'SCTP'] as const).map((protocol) => ({ port: '0', protocol })),
 };

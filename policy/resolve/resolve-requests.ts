@@ -19,14 +19,13 @@
  * latter exists, so that ports without L7 rules cost only one lookup. If a second rule of the same layer allows `web`
  * the whole port, `web` needs no filter any more, and its connections bypass the proxy.
  */
-import { TCP } from '../../base/core/index.ts';
+import { TCP, TLS_PORTS } from '../../base/core/index.ts';
 import { RESERVED } from '../../base/identity/index.ts';
 import { isForPublicServers } from '../declared/egress-deny.ts';
 import {
   type Grant,
   intersectFilters,
   type LabelSecrets,
-  TLS_PORTS,
   uniteGrants,
   withDenials,
   withSecrets,

@@ -7,10 +7,10 @@
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { json } from 'node:stream/consumers';
+import { parseDuration } from '../../../base/core/index.ts';
 import { type Prefix, tryPrefix } from '../prefix.ts';
 
 const TIMEOUT_MS = 30_000;
-const UNIT_SECONDS: Record<string, number> = { h: 3600, m: 60, s: 1, ms: 1e-3 };
 
 export interface LocalApi {
   url: string;
@@ -108,16 +108,11 @@ function toBans(decisions: unknown): Ban[] {
     const prefix = isBan ? tryPrefix(String(value)) : undefined;
     return prefix === undefined
       ? []
-      : { id: Number(id) || 0, prefix, seconds: parseDuration(String(duration)) };
+      : { id: Number(id) || 0, prefix, seconds: secondsLeft(String(duration)) };
   });
 }
 
-/** Reads a duration of Go, such as "3h59m58.2s". */
-function parseDuration(duration: string): number {
-  const parts = [...duration.matchAll(/([\d.]+)([^\d.]+)/g)];
-  const seconds = parts.reduce(
-    (sum, [, count, unit = '']) => sum + Number(count) * (UNIT_SECONDS[unit] ?? 0),
-    0,
-  );
-  return duration.startsWith('-') ? -seconds : seconds;
+/** Reads a duration of Go, such as "3h59m58.2s". It is negative for a decision that has expired. */
+function secondsLeft(duration: string): number {
+  return duration.startsWith('-') ? -secondsLeft(duration.slice(1)) : (parseDuration(duration) ?? 0);
 }

@@ -9,13 +9,13 @@
 import { readFileSync, readlinkSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
+import { HTTP_PORT } from '../../../base/core/index.ts';
 import { type ConnectorSettings, controlSocket, INHERITED, NAMES_FOLDER, SETTINGS_FILE } from './control.ts';
 import { Outcomes } from './outcomes.ts';
 import { servePlainHttp } from './plain-http.ts';
 import type { Target } from './proxy-request.ts';
 import { reset, tunnel } from './tunnel.ts';
 
-const HTTP_PORT = 80;
 /**
  * One container must not use up the descriptors.
  * @limit connections | open connections of one container through the proxy of the setting `upstream-proxy` | The

@@ -1,6 +1,6 @@
 /** Keeps the open entries of `weir review` across restarts, in `review.json` of the state folder. */
-import { readFile } from 'node:fs/promises';
-import { describeError, type Log, removeStaleTemporaries, writeDurably } from '../../../base/core/index.ts';
+import { describeError, type Log } from '../../../base/core/index.ts';
+import { DurableJsonFile } from '../../../base/kvstore/index.ts';
 import type { OpenEntries, OpenEntry } from './open-entries.ts';
 
 const VERSION = 1;
@@ -8,31 +8,26 @@ const VERSION = 1;
 const COUNTS_MS = 600_000;
 
 export class EntryFile {
-  readonly #path: string;
+  readonly #file: DurableJsonFile<{ version: number; entries: OpenEntry[] }>;
   readonly #entries: OpenEntries;
   #saved = { entries: 0, flows: 0, at: 0 };
 
   constructor(path: string, entries: OpenEntries) {
-    this.#path = path;
+    this.#file = new DurableJsonFile(path);
     this.#entries = entries;
   }
 
   /** A damaged file is skipped: it has no decisions, and each entry returns with its next flow. */
   async load(log: Pick<Log, 'warn'>): Promise<void> {
     try {
-      await removeStaleTemporaries(this.#path);
-      const { version, entries } = JSON.parse(await readFile(this.#path, 'utf8')) as {
-        version: number;
-        entries: OpenEntry[];
-      };
+      const { version, entries } = (await this.#file.read()) ?? { version: VERSION, entries: [] };
       if (version !== VERSION) throw new Error(`it has version ${version}`);
       this.#entries.restore(entries);
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
-        log.warn('cannot read the open entries of weir review', {
-          file: this.#path,
-          reason: describeError(error),
-        });
+      log.warn('cannot read the open entries of weir review', {
+        file: this.#file.path,
+        reason: describeError(error),
+      });
     }
   }
 
@@ -40,11 +35,7 @@ export class EntryFile {
     const now = { ...this.#entries.changes, at: performance.now() };
     const hasCounts = now.flows !== this.#saved.flows && (isLast || now.at - this.#saved.at >= COUNTS_MS);
     if (now.entries === this.#saved.entries && !hasCounts) return;
-    await writeDurably(
-      this.#path,
-      JSON.stringify({ version: VERSION, entries: this.#entries.list() }),
-      0o600,
-    );
+    await this.#file.write({ version: VERSION, entries: this.#entries.list() });
     this.#saved = now;
   }
 }

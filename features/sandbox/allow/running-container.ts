@@ -3,7 +3,7 @@
  * endpoints. In this file, as in Docker's API, `sandbox` is a container's network namespace, not a container of
  * `weir run`.
  */
-import { UserError } from '../../../base/core/index.ts';
+import { selectByContainer, UserError } from '../../../base/core/index.ts';
 import type { EndpointView, Endpoints } from '../../../network/endpoint/index.ts';
 
 export interface RunningContainer {
@@ -27,9 +27,6 @@ interface Sources {
   endpoints: ContainerEndpoints;
 }
 
-/** The fewest characters that count as the start of a container's ID. */
-const SHORTEST_ID = 4;
-
 function findSandbox({ endpoints }: Sources, { ipv4, ipv6, state }: ContainerEndpoint): string | undefined {
   return state === 'creating' || state === 'disconnecting' ? undefined : endpoints.sandboxOf(ipv4 || ipv6);
 }
@@ -45,11 +42,10 @@ export function ownersIn(parts: Sources, sandbox: string): ContainerEndpoint[] {
  */
 export function runningContainer(parts: Sources, id: string): RunningContainer {
   const ready = parts.endpoints.list().filter(({ state }) => state === 'ready');
-  const named = ready.filter(({ containerName }) => containerName === id);
-  const [found, ...others] =
-    named.length > 0
-      ? named
-      : ready.filter(({ containerId }) => id.length >= SHORTEST_ID && containerId.startsWith(id));
+  const [found, ...others] = selectByContainer(ready, id, (each) => ({
+    id: each.containerId,
+    name: each.containerName,
+  }));
   const sandbox = found && findSandbox(parts, found);
   if (found === undefined || sandbox === undefined)
     throw new UserError(

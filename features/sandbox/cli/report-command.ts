@@ -5,6 +5,8 @@
  */
 import { type Command, Option } from 'commander';
 import { type Client, CommandError, type Context, usage } from '../../../base/command/index.ts';
+// past the index: loading it would delay each command
+import { selectByContainer } from '../../../base/core/container-reference.ts';
 import type { api } from '../../../base/core/index.ts';
 import { inert } from './denial-text.ts';
 import { askDocker } from './docker.ts';
@@ -34,14 +36,20 @@ function findContainers(container: string, project: string): CreationTimes {
             `label=com.docker.compose.project=${project}`,
           ).split('\n')
         : [container];
-    const lines = askDocker('container', 'inspect', '--format', '{{.Name}} {{.Created}}', '--', ...ids).split(
-      '\n',
-    );
-    return new Map(
-      lines
-        .map((line) => line.slice(1).split(' '))
-        .map(([name = '', created = '']) => [name, Date.parse(created)]),
-    );
+    const found = askDocker(
+      'container',
+      'inspect',
+      '--format',
+      '{{.Id}} {{.Name}} {{.Created}}',
+      '--',
+      ...ids,
+    )
+      .split('\n')
+      .map((line) => line.split(' '))
+      .map(([id = '', name = '', created = '']) => ({ id, name: name.slice(1), created }));
+    // Docker takes the name of a removed container, such as `db`, for the start of another one's ID.
+    const meant = container === '' ? found : selectByContainer(found, container, (each) => each);
+    return new Map(meant.map(({ name, created }) => [name, Date.parse(created)]));
   } catch (error) {
     if (error instanceof CommandError) return new Map(); // Removed containers still have their flows.
     throw error;

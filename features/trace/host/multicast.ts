@@ -1,5 +1,5 @@
 /** Tells the user of a trace that broadcast and multicast end at the host, which a verdict for the address does not show. */
-import { addressBytes, ipFamily, parseCidr } from '../../../base/core/index.ts';
+import { addressBytes, ipFamily, lastAddress, parseCidr } from '../../../base/core/index.ts';
 
 const NOTE =
   "broadcast and multicast end at the sender's host: they reach its sockets and its containers on the sender's network, " +
@@ -10,12 +10,6 @@ export function multicastNote(address: string | undefined, subnets: readonly str
   if (address === undefined) return undefined;
   const bytes = addressBytes(address);
   if (ipFamily(address) === 6) return bytes[0] === 0xff ? NOTE : undefined;
-  const number = bytes.readUInt32BE(12);
-  const broadcasts = ['0.0.0.0/0', ...subnets].filter((each) => !each.includes(':')).map(lastAddress);
-  return number >>> 28 === 0xe || broadcasts.includes(number) ? NOTE : undefined;
-}
-
-function lastAddress(subnet: string): number {
-  const { address, length } = parseCidr(subnet);
-  return addressBytes(address).readUInt32BE(12) + 2 ** (32 - length) - 1;
+  const broadcasts = ['0.0.0.0/0', ...subnets].map((each) => lastAddress(parseCidr(each)));
+  return bytes[12]! >> 4 === 0xe || broadcasts.includes(address) ? NOTE : undefined;
 }

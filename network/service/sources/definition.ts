@@ -3,7 +3,14 @@
  * service, with its selector, its backends, its published ports and its health check. A fixed backend is an address
  * given with `--backend`, as opposed to a container that `--selector` matches.
  */
-import { type api, cidrContains, ipFamily, parseCidr, tryAddress } from '../../../base/core/index.ts';
+import {
+  type api,
+  cidrContains,
+  ipFamily,
+  parseCidr,
+  parseDuration,
+  tryAddress,
+} from '../../../base/core/index.ts';
 import type { Member, Protocol } from '../contract.ts';
 import { invalid, parseName, parsePort, parseProtocol, requireSamePort } from '../port.ts';
 import { type FloatingPort, parseFloatingPort, uniqueFloating } from './floating-port.ts';
@@ -44,7 +51,7 @@ const NO_BACKENDS = [
   ...['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/3'],
   ...['::/127', 'fe80::/10', 'ff00::/8'],
 ].map(parseCidr);
-const SECONDS: Record<string, number> = { s: 1, m: 60, h: 3600 };
+const MAX_AFFINITY_SECONDS = 99_999 * 3_600;
 
 /** Parses the arguments of `weir service create`. Throws UserError SERVICE_INVALID. */
 export function newDefinition(spec: api.ServiceSpec, networkId: string): Definition {
@@ -77,7 +84,7 @@ export function changeDefinition(before: Definition, change: api.ServiceSpec): D
     ...(selector !== undefined && { selector: selector.map(parseSelector) }),
     ...(backends !== undefined && { backends: backends.map(parseBackend) }),
     ...(publish !== undefined && parsePublish(publish)),
-    ...(affinity !== undefined && { affinitySeconds: parseDuration(affinity) }),
+    ...(affinity !== undefined && { affinitySeconds: parseAffinity(affinity) }),
     ...(check !== undefined && { check: parseCheck(check, before.protocol) }),
   };
   const others = [...changed.backends, ...(changed.floating ?? [])];
@@ -138,11 +145,12 @@ function parseBackend(text: string): FixedBackend {
   return { address, port: parsePort(port, '--backend'), weight: Number(weight) };
 }
 
-function parseDuration(text: string): number {
-  const [, digits, unit = 's'] = /^(\d{1,5})([smh])?$/.exec(text) ?? [];
-  if (digits === undefined)
+/** Returns whole seconds. A number without a unit is seconds too. */
+function parseAffinity(text: string): number {
+  const seconds = parseDuration(/^\d+$/.test(text) ? `${text}s` : text) ?? NaN;
+  if (!Number.isInteger(seconds) || seconds > MAX_AFFINITY_SECONDS)
     throw invalid(`--affinity: ${JSON.stringify(text)} is not a time`, 'write 30s, 10m or 1h; 0 for none');
-  return Number(digits) * SECONDS[unit]!;
+  return seconds;
 }
 
 function parseCheck(text: string, protocol: Protocol): Check {
