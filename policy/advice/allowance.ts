@@ -95,6 +95,15 @@ export function denyingEntry({ ruleLabels }: api.Flow): string | undefined {
   return labelValues(ruleLabels, 'weir:from=weir.egress-deny')[0];
 }
 
+/**
+ * Whether a flow is an attempt of its source, and so can be a denial in `weir review`, `weir report` and
+ * `weir allow --ask`. A reply is none. Nor is a late TCP packet: its connection has ended, so its direction is unknown.
+ */
+export function isAttempt({ ctState, tcpFlags = [] }: Pick<api.Flow, 'ctState' | 'tcpFlags'>): boolean {
+  if (ctState === 'new') return !tcpFlags.includes('ACK') && !tcpFlags.includes('RST');
+  return ctState !== 'reply' && ctState !== 'related';
+}
+
 /** Whether a flow was denied only because no rule allows it. Otherwise no further rule helps. */
 export function lacksRule(flow: api.Flow): boolean {
   const { type, reason, reasonCode } = flow;

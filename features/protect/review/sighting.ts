@@ -12,7 +12,7 @@ import {
 } from '../../../base/core/index.ts';
 import { type FlowKind, type Named, namedBy, privateRangeAround } from '../../../observe/index.ts';
 // past the index: it does not export the advice, which the page imports directly too
-import { addressText, askedName, isDnsName, lacksRule } from '../../../policy/advice/allowance.ts';
+import { addressText, askedName, isAttempt, isDnsName, lacksRule } from '../../../policy/advice/allowance.ts';
 import { hostEntity, isContainer, refusedName } from '../../../policy/advice/peers.ts';
 import { METADATA } from '../../../policy/index.ts';
 import { BROADCAST, HIDDEN, INTERNET, isInInternet } from '../entries.ts';
@@ -48,8 +48,8 @@ export function containerAt(peer: api.FlowPeer): Named | undefined {
 
 /** Returns whether a flow can be a denial or a new connection for the review. It runs for each flow, so it is short. */
 export function sightingKind(flow: FlowKind): Sighting['kind'] | undefined {
-  const { verdict, type, ctState } = flow;
-  if (ctState === 'reply' || ctState === 'related' || isLatePacket(flow)) return undefined;
+  const { verdict, type } = flow;
+  if (!isAttempt(flow)) return undefined;
   if (BLOCK_REASONS.has(flow.reasonCode) || (flow.reasonCode === DROP_POLICY_DENY && isMetadata(flow)))
     return 'blocked';
   if (verdict === 'dropped' || verdict === 'denied') return 'denied';
@@ -59,11 +59,6 @@ export function sightingKind(flow: FlowKind): Sighting['kind'] | undefined {
 /** Whether a flow is for a cloud's metadata service. Some clouds also have their DNS server at its address. */
 export function isMetadata({ destination: { ip, port }, dnsName }: FlowKind): boolean {
   return dnsName === METADATA_NAME || (port !== DNS_PORT && METADATA_ADDRESSES.has(ip));
-}
-
-/** Whether a TCP packet opens no connection, and belongs to none: its connection has ended, so its direction is unknown. */
-function isLatePacket({ ctState, tcpFlags = [] }: FlowKind): boolean {
-  return ctState === 'new' && (tcpFlags.includes('ACK') || tcpFlags.includes('RST'));
 }
 
 /** Whether a flow needs no decision, or gets it elsewhere. */

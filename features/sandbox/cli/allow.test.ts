@@ -78,6 +78,26 @@ test('weir allow --ask offers each denial once, and adds only what the user acce
   );
 });
 
+test("weir allow --ask offers no late packet, and no name from another container's lookup", async () => {
+  const ofOther = (flow: api.Flow): api.Flow => ({
+    ...flow,
+    source: { ...flow.source, containerName: 'other' },
+  });
+  const flows = [ofOther(resolved()), dropped(80, 40_000, { tcpFlags: ['FIN', 'ACK'] }), dropped(1, 22)];
+  await using agent = await fakeAgent({
+    'GET /v1/allows': [],
+    'POST /v1/flows': (response: ServerResponse) =>
+      response.write(flows.map((flow) => `${JSON.stringify(flow)}\n`).join('')),
+  });
+  let out = '';
+  await runWeir(['allow', '--ask'], {
+    env: { WEIR_SOCK: agent.socket },
+    openStdin: () => new PassThrough().end('n\n'),
+    out: (text: string) => void (out += text),
+  });
+  assert.match(out, /allow '192\.0\.2\.1:22\/tcp'\?/);
+});
+
 test('weir allow --ask names localhost for host.docker.internal, and for a server on the loopback device', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');

@@ -22,6 +22,8 @@ const POLL_MS = 100;
 const MAX_WAITING = 50;
 /** The most denials that are remembered as offered. The oldest is then forgotten, and can be offered again. */
 const MAX_OFFERED = 10_000;
+/** The most containers whose lookups are remembered. The oldest is then forgotten. */
+const MAX_CONTAINERS = 1_000;
 
 interface Offer {
   container: string;
@@ -32,18 +34,15 @@ interface Offer {
 class Offers {
   readonly #waiting: Offer[] = [];
   readonly #offered = new Set<string>();
-  readonly #lookups = new Lookups();
+  readonly #lookups = new Map<string, Lookups>();
 
   add(flow: api.Flow): void {
-    this.#lookups.add(flow);
-    const [denial, container] = [describeDenial(this.#lookups.withOwnNames(flow)), flow.source.containerName];
-    if (
-      denial === undefined ||
-      denial.isExpected ||
-      container === undefined ||
-      flow.source.cluster !== undefined
-    )
-      return;
+    const { containerName: container, cluster } = flow.source;
+    if (container === undefined || cluster !== undefined) return;
+    const lookups = this.#lookups.getOrInsertComputed(container, () => new Lookups());
+    if (this.#lookups.size > MAX_CONTAINERS) this.#lookups.delete(this.#lookups.keys().next().value!);
+    const denial = describeDenial(lookups.add(flow));
+    if (denial === undefined || denial.isExpected) return;
     const key = `${container} ${flow.source.endpointId} ${denial.allow ?? JSON.stringify(denial)}`;
     if (this.#offered.has(key)) return;
     if (this.#waiting.filter((offer) => offer.container === container).length >= MAX_WAITING) return;
@@ -54,7 +53,7 @@ class Offers {
   /** Returns the next denial. It skips lookups that only repeat another one, such as with a search domain. */
   take(): Offer | undefined {
     const offer = this.#waiting.shift();
-    return offer?.denial.kind === 'dns' && this.#lookups.isVariant(offer.denial.name) ? this.take() : offer;
+    return offer && this.#lookups.get(offer.container)?.isVariant(offer.denial) ? this.take() : offer;
   }
 }
 

@@ -22,6 +22,7 @@ import {
   askedName,
   denyingEntry,
   findAllowance,
+  isAttempt,
   isDnsName,
   lacksRule,
   NO_SSH,
@@ -110,8 +111,8 @@ export function missingKey(name: string, { request }: api.Flow): string | undefi
 
 /** Describes a denied flow and what would allow it. Returns undefined for any other flow. */
 export function describeDenial(flow: api.Flow): Denial | undefined {
-  const { verdict, reasonCode, ctState, type, hint } = flow;
-  const isDropped = verdict === 'dropped' && DENIAL_REASONS.has(reasonCode) && ctState !== 'reply';
+  const { verdict, reasonCode, type, hint } = flow;
+  const isDropped = verdict === 'dropped' && DENIAL_REASONS.has(reasonCode) && isAttempt(flow);
   if (type === 'l7' ? verdict !== 'denied' : !isDropped) return undefined;
   const attempt = type === 'l7' ? describeRequest(flow) : describePacket(flow);
   const text = hint ?? missingKey(attempt.name, flow);

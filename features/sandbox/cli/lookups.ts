@@ -3,10 +3,11 @@
  * the names that its program has really asked for. It reads them from flows, and solves two problems:
  * - A resolver with the search domain `corp.example` tries both `pypi.org` and `pypi.org.corp.example`. If both are
  *   denied, `isVariant` recognizes the second as a repetition, so that the user sees one denial.
- * - Many names can share an address. `withOwnNames` removes from a connection the names that only other containers have
+ * - Many names can share an address. `add` removes from a connection the names that only other containers have
  *   looked up.
  */
 import type { api } from '../../../base/core/index.ts';
+import type { Denial } from './denial.ts';
 
 const MAX_NAMES = 2_000;
 
@@ -18,7 +19,13 @@ export class Lookups {
   /** The addresses in the answers. */
   readonly #resolved = new Set<string>();
 
-  add({ dns, dnsName, searchDomain }: api.Flow): void {
+  /** Notes a flow's lookup. Returns the flow with only the names that this container has looked up. */
+  add(flow: api.Flow): api.Flow {
+    this.#noteLookup(flow);
+    return this.#withOwnNames(flow);
+  }
+
+  #noteLookup({ dns, dnsName, searchDomain }: api.Flow): void {
     const name = dnsName ?? dns?.query;
     if (name === undefined) return;
     if (dns !== undefined) this.#noteAnswer(dns);
@@ -34,11 +41,10 @@ export class Lookups {
   }
 
   /**
-   * Returns a flow with only the names that this container has looked up; the agent also adds those that other
-   * containers have resolved to the address. If several remain, the first wins: the agent puts there what the container
-   * had looked up last when it connected.
+   * The agent also adds the names that other containers have resolved to the address. If several own ones remain, the
+   * first wins: the agent puts there what the container had looked up last when it connected.
    */
-  withOwnNames(flow: api.Flow): api.Flow {
+  #withOwnNames(flow: api.Flow): api.Flow {
     const { dnsNames } = flow.destination;
     if (dnsNames === undefined || flow.type === 'l7' || this.#names.size >= MAX_NAMES) return flow;
     const own = dnsNames.filter((name) => this.#names.has(name));
@@ -46,8 +52,9 @@ export class Lookups {
     return { ...flow, destination: { ...flow.destination, dnsNames: ownNames } };
   }
 
-  /** Whether a denied name only repeats another lookup: with or without a search domain, or for an SRV record. */
-  isVariant(name: string): boolean {
+  /** Whether a denial only repeats another lookup: with or without a search domain, or for an SRV record. */
+  isVariant({ kind, name }: Denial): boolean {
+    if (kind !== 'dns') return false;
     if (!name.includes('.')) return this.#completedShortNames.has(name);
     const domain = this.#names.get(name);
     const withoutDomain = domain === undefined ? name : name.slice(0, -domain.length - 1);

@@ -109,8 +109,7 @@ export class Tally {
 
   /** Counts a flow. Returns it with only the names that this container has looked up. */
   add(seen: api.Flow): api.Flow {
-    this.#lookups.add(seen);
-    const flow = this.#lookups.withOwnNames(seen);
+    const flow = this.#lookups.add(seen);
     const denial = describeDenial(flow);
     if (denial !== undefined) this.#deny(flow, denial);
     else if (flow.type === 'l7') this.#addRequest(flow);
@@ -142,9 +141,7 @@ export class Tally {
       if (!fits) omitted++;
     }
     const reached = [...entries.values()];
-    const denied = [...this.#denied.values()].filter(
-      ({ kind, name }) => kind !== 'dns' || !this.#lookups.isVariant(name),
-    );
+    const denied = [...this.#denied.values()].filter((denial) => !this.#lookups.isVariant(denial));
     const unused = Array.from(spare.values(), (each) => explainUnused(each, reached));
     return { reached, denied, failed: [...failed.values()], unused, omitted };
   }
