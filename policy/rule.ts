@@ -32,23 +32,25 @@ export interface CidrRange {
   except?: string[];
 }
 
-export type Entity =
-  | 'all'
-  | 'world'
-  | 'world-ipv4'
-  | 'world-ipv6'
-  | 'internet'
-  | 'hidden'
-  | 'broadcast'
-  | 'cluster'
-  | 'host'
-  | 'remote-node'
-  | 'init'
-  | 'health'
-  | 'unmanaged'
-  | 'kube-apiserver'
-  | 'ingress'
-  | 'none';
+export const ENTITIES = [
+  'all',
+  'world',
+  'world-ipv4',
+  'world-ipv6',
+  'internet',
+  'hidden',
+  'broadcast',
+  'cluster',
+  'host',
+  'remote-node',
+  'init',
+  'health',
+  'unmanaged',
+  'kube-apiserver',
+  'ingress',
+  'none',
+] as const;
+export type Entity = (typeof ENTITIES)[number];
 
 export type Protocol = 'TCP' | 'UDP' | 'SCTP' | 'ANY';
 

@@ -13,27 +13,9 @@ import {
 } from '../../base/core/index.ts';
 import { type Field, quote } from './field.ts';
 import { suggest } from '../nearest-name.ts';
-import type { CidrRange, Entity } from '../rule.ts';
+import { type CidrRange, ENTITIES, type Entity } from '../rule.ts';
 import { members } from './shape.ts';
 
-const ENTITIES: readonly Entity[] = [
-  'all',
-  'world',
-  'world-ipv4',
-  'world-ipv6',
-  'internet',
-  'hidden',
-  'broadcast',
-  'cluster',
-  'host',
-  'remote-node',
-  'init',
-  'health',
-  'unmanaged',
-  'kube-apiserver',
-  'ingress',
-  'none',
-];
 const MAPPED_IPV4 = /^::ffff:([\d.]+|[\da-f]+:[\da-f]+)$/;
 const UNSUPPORTED = { cidrgroupref: 'CIDR groups are', cidrgroupselector: 'CIDR groups are' };
 

@@ -2,7 +2,7 @@
 import { ICMP_FAMILIES, icmpTypeNames } from '../parse/item.ts';
 import { ROLES } from '../parse/kafka-rule.ts';
 import { KAFKA_API_KEYS } from '../requests/kafka.ts';
-import type { AuthenticationMode, Entity, Operator, Protocol } from '../rule.ts';
+import { type AuthenticationMode, ENTITIES, type Operator, type Protocol } from '../rule.ts';
 import {
   anyCase,
   BOOLEAN,
@@ -19,24 +19,6 @@ import {
   TEXT_OR_NUMBER,
 } from './forms.ts';
 
-const ENTITIES: Entity[] = [
-  'all',
-  'world',
-  'world-ipv4',
-  'world-ipv6',
-  'internet',
-  'hidden',
-  'broadcast',
-  'cluster',
-  'host',
-  'remote-node',
-  'init',
-  'health',
-  'unmanaged',
-  'kube-apiserver',
-  'ingress',
-  'none',
-];
 const OPERATORS: Operator[] = ['In', 'NotIn', 'Exists', 'DoesNotExist'];
 const PROTOCOLS: Protocol[] = ['TCP', 'UDP', 'SCTP', 'ANY'];
 const MODES: AuthenticationMode[] = ['required', 'disabled', 'test-always-fail'];
