@@ -10,7 +10,9 @@ import {
   cidrContains,
   cidrSize,
   ipFamily,
+  lastAddress,
   parseAddress,
+  parseCidr,
   prefixAround,
 } from './address.ts';
 
@@ -72,4 +74,20 @@ test('prefixAround returns the aligned CIDR that contains the address', async ()
       assert.equal(first % cidrSize(prefix), 0n);
     }),
   );
+});
+
+test('the first and last address of a prefix are in canonical form', () => {
+  const bounds = (address: string, length: number): string => {
+    const cidr = prefixAround(address, length);
+    return `${cidr.address} ${lastAddress(cidr)}`;
+  };
+  assert.equal(bounds('10.1.2.3', 0), '0.0.0.0 255.255.255.255');
+  assert.equal(bounds('10.1.2.3', 31), '10.1.2.2 10.1.2.3');
+  assert.equal(bounds('fd00::1:2', 112), 'fd00::1:0 fd00::1:ffff');
+  const twoRuns = parseAddress('0:0:1:0:0:1:1:1');
+  assert.equal(bounds(twoRuns, 128), `${twoRuns} ${twoRuns}`);
+});
+
+test('an IPv6 prefix of IPv4-mapped addresses is refused', () => {
+  assert.throws(() => parseCidr('::ffff:0:0/96'), { code: 'BAD_CIDR' });
 });

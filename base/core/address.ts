@@ -126,9 +126,9 @@ function firstAddress(address: string, length: number): string {
   return canonical(new Netmask(address, length).base);
 }
 
-/** Returns an address of netmask as the rest of weir writes it. */
+/** Returns an address of netmask as the rest of weir writes it. The two differ only if it begins with zeros. */
 function canonical(address: string): string {
-  return ipFamily(address) === 4 ? address : addressFromBytes(addressBytes(address));
+  return address.startsWith('::') ? addressFromBytes(addressBytes(address)) : address;
 }
 
 /** Whether `outer` contains every address of `inner`, a CIDR or an address. */

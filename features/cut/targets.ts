@@ -1,11 +1,8 @@
 /** Finds the names of the containers that `weir cut` was given, and refuses those on which a rule would have no effect. */
-import {
-  type api,
-  type ContainerIdentifiers as Target,
-  findContainer,
-  UserError,
-} from '../../base/core/index.ts';
+import { type api, type ContainerIdentifiers, findContainer, UserError } from '../../base/core/index.ts';
 import { BRIDGES_OFF } from '../ps/index.ts';
+
+export type Target = ContainerIdentifiers;
 
 export interface TargetSources {
   /** Returns the containers on weir networks that this host knows without asking, with their hosts. */
