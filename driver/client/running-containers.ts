@@ -30,7 +30,8 @@ export interface ConnectedContainer {
   ports: { address: string; hostPort: number; port: number; protocol: string }[];
 }
 
-interface ListedContainer {
+/** An item of Docker's GET /containers/json. */
+interface ContainerSummary {
   Id: string;
   Names?: string[] | null;
   Labels?: Record<string, string> | null;
@@ -71,7 +72,7 @@ export function toRunningContainers({ containers, networks, version }: Listed): 
     bridges.some(
       (bridge) => bridge.Id === id && (version < PROTECTS_ADDRESSES_SINCE || opensAddresses(bridge, family)),
     );
-  return (containers as ListedContainer[]).map(({ Id, Names, Ports, NetworkSettings }) => {
+  return (containers as ContainerSummary[]).map(({ Id, Names, Ports, NetworkSettings }) => {
     const routedAddresses = Object.values(NetworkSettings?.Networks ?? {}).flatMap((on) => [
       ...(on.IPAddress && isRouted(on.NetworkID, 4) ? [on.IPAddress] : []),
       ...(on.GlobalIPv6Address && isRouted(on.NetworkID, 6) ? [on.GlobalIPv6Address] : []),
@@ -92,7 +93,7 @@ export function toRunningContainers({ containers, networks, version }: Listed): 
 export function toConnectedContainers(listed: Listed): ConnectedContainer[] {
   const running = toRunningContainers(listed);
   const drivers = new Map((listed.networks as ListedNetwork[]).map(({ Id, Driver }) => [Id, Driver]));
-  return (listed.containers as ListedContainer[]).map((container, at) => {
+  return (listed.containers as ContainerSummary[]).map((container, at) => {
     const { id, name, ports } = running[at]!;
     const onHost = (container.Ports ?? []).flatMap(({ IP = '0.0.0.0', PrivatePort, PublicPort, Type }) =>
       PublicPort === undefined

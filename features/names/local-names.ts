@@ -7,8 +7,9 @@
  * `lacksResolver` marks the endpoints of other runtimes. A name resolves within its network group.
  */
 import { Groups, type Subsystem, type Task, withNetworkSuffix } from '../../base/core/index.ts';
-import type { Endpoint, Owner, ServiceName } from '../../network/datapath/index.ts';
+import type { Endpoint, Owner } from '../../network/datapath/index.ts';
 import { isPodName } from '../../base/identity/index.ts';
+import { NameAddresses } from './name-addresses.ts';
 import type { NamesOptions } from './options.ts';
 
 /**
@@ -29,6 +30,7 @@ interface Named {
   aliases: string[] | undefined;
   /** How often the aliases were requested from the runtime. */
   attempts: number;
+  isPod: boolean;
   /**
    * Whether the container has the DNS search domain "weir", so that NAME.weir also answers NAME. Containers of other
    * runtimes get that domain if they have any other search domain.
@@ -39,21 +41,13 @@ interface Named {
 export class LocalNames {
   readonly #options: LocalNamesOptions;
   readonly #named = new Map<Endpoint, Named>();
-  /** "GROUP NAME" → name. */
-  readonly #names = new Map<string, ServiceName>();
-  /** The names that the datapath does not have yet. */
-  readonly #changed = new Map<string, ServiceName>();
-
+  readonly #addresses = new NameAddresses();
   /**
    * The endpoints that the next update looks at: those that have changed, and those whose aliases are still unknown.
    */
   readonly #due = new Set<Endpoint>();
   /** The endpoints of other runtimes, by the ID of their network. */
   readonly #ofOtherRuntimes = new Groups<string, Endpoint>();
-  /** The named endpoints of Kubernetes pods, by their network group. */
-  readonly #pods = new Groups<number, Endpoint>();
-  /** The named endpoints with the search domain "weir", by their network group. */
-  readonly #searching = new Groups<number, Endpoint>();
   /** The networks that needed names at the last update, as JSON. If they change, all endpoints are looked at again. */
   #networks = '[]';
 
@@ -66,7 +60,7 @@ export class LocalNames {
 
   /** Whether any endpoint has names, or any change is still to be written. */
   get isUsed(): boolean {
-    return this.#named.size + this.#changed.size > 0;
+    return this.#named.size > 0 || !this.#addresses.isWritten;
   }
 
   /**
@@ -82,13 +76,17 @@ export class LocalNames {
       this.#replace(endpoint, named);
       if (named === undefined || !awaitsAliases(named)) this.#due.delete(endpoint);
     }
-    nameMap.setPodGroups(this.#pods.keys().toSorted((a, b) => a - b));
-    nameMap.setSearchGroups(this.#searching.keys().toSorted((a, b) => a - b));
-    for (const [key, name] of this.#changed) {
-      nameMap.setLocal(name);
-      this.#changed.delete(key);
-    }
+    nameMap.setPodGroups(this.#groupsWith('isPod'));
+    nameMap.setSearchGroups(this.#groupsWith('isSearching'));
+    this.#addresses.writeChanges((name) => nameMap.setLocal(name));
     return this.#due.size > 0;
+  }
+
+  /** Returns the network groups in which a named endpoint has this property. */
+  #groupsWith(property: 'isPod' | 'isSearching'): number[] {
+    const groups = new Set<number>();
+    for (const named of this.#named.values()) if (named[property]) groups.add(named.group);
+    return [...groups].toSorted((a, b) => a - b);
   }
 
   #exists(endpoint: Endpoint): boolean {
@@ -134,6 +132,7 @@ export class LocalNames {
       container: owner.containerName,
       aliases,
       attempts,
+      isPod: owner.isPod === true,
       isSearching: this.#isSearching(owner),
     };
   }
@@ -153,23 +152,13 @@ export class LocalNames {
     if (known !== undefined)
       this.#changeAddresses(known, (all) => all.filter((address) => !endpoint.addresses.includes(address)));
     this.#named.delete(endpoint);
-    for (const groups of [this.#pods, this.#searching]) groups.delete(known?.group, endpoint);
     if (next === undefined) return;
     this.#named.set(endpoint, next);
-    if (endpoint.owner?.isPod === true) this.#pods.add(next.group, endpoint);
-    if (next.isSearching) this.#searching.add(next.group, endpoint);
     this.#changeAddresses(next, (all) => [...all, ...endpoint.addresses]);
   }
 
-  /** Applies `change` to the addresses of each name of an endpoint. Containers can share a name, as replicas do. */
   #changeAddresses(named: Named, change: (addresses: readonly string[]) => string[]): void {
-    for (const name of containerNames(named)) {
-      const key = `${named.group} ${name}`;
-      const next = { name, group: named.group, addresses: change(this.#names.get(key)?.addresses ?? []) };
-      if (next.addresses.length > 0) this.#names.set(key, next);
-      else this.#names.delete(key);
-      this.#changed.set(key, next);
-    }
+    for (const name of containerNames(named)) this.#addresses.change(named.group, name, change);
   }
 }
 

@@ -11,7 +11,6 @@ import {
   backgroundTasks,
   type Routes,
   type Task,
-  TCP,
   UserError,
 } from '../../base/core/index.ts';
 import {
@@ -20,7 +19,6 @@ import {
   type Feature,
   storeSubsystem,
 } from '../../base/feature/index.ts';
-import { RESERVED } from '../../base/identity/index.ts';
 import { isPeerInContainer, peerCredentials } from '../../base/kernel/index.ts';
 import { dockerSubsystem } from '../../driver/feature.ts';
 import {
@@ -37,24 +35,16 @@ import { monitorSubsystem } from '../../observe/feature.ts';
 import { bridgesSubsystem } from '../bridges/feature.ts';
 import { deadlinesSubsystem } from '../deadlines/feature.ts';
 import { loopbackProxySubsystem } from '../l7/feature.ts';
-import { loopbackSlot } from '../l7/index.ts';
 import { meshSubsystem } from '../mesh/feature.ts';
-import { refusedEvent, relayedEvent } from '../names/index.ts';
 import { authoritySubsystem } from '../secrets/feature.ts';
 import { TRACE_NEEDS } from '../trace/feature.ts';
-import { findRuleHome, traceContainers, traceHere, traceLocalhostPort } from '../trace/index.ts';
+import { findRuleHome, traceContainers, traceHere } from '../trace/index.ts';
 import { allowLabelValue, AllowTable, isExpired } from './allow/allow-table.ts';
 import { Allows } from './allow/allows.ts';
 import { rulesOfItems } from './allow/checks.ts';
 import { Jobs, JobTable } from './jobs.ts';
-import {
-  followContainers,
-  LOCALHOST_KEY,
-  LocalhostRelays,
-  mayRelay,
-  parseLocalhostPorts,
-  type Route,
-} from './localhost.ts';
+import { followContainers, LOCALHOST_KEY, LocalhostRelays, parseLocalhostPorts } from './localhost.ts';
+import { findRoute, publishFlow, publishRefusal } from './localhost-verdicts.ts';
 import { planSandbox } from './plan.ts';
 import { Starts } from './starts.ts';
 
@@ -269,49 +259,18 @@ export const jobsSubsystem = defineSubsystem({
   },
 });
 
-/**
- * Relays the ports of `weir.localhost` (localhost.ts). These connections bypass the datapath, so this subsystem traces
- * each one itself. It leads those with HTTP rules through the proxy, and publishes the flow of the others.
- */
+/** Relays the ports of `weir.localhost` (localhost.ts). */
 const localhostSubsystem = defineSubsystem({
   name: 'ports of localhost',
   needs: [...TRACE_NEEDS, runtimeSubsystem, dockerSubsystem, monitorSubsystem, loopbackProxySubsystem],
   open: (inputs) => {
-    const endpointOf = (containerId: string) =>
-      inputs.datapath.endpoints.list().find(({ owner }) => owner?.containerId === containerId);
-    const trace = (containerId: string, port: number): api.TraceResult | undefined => {
-      try {
-        return traceLocalhostPort(inputs, { endpoint: `container-id:${containerId}` }, port);
-      } catch {
-        return undefined; // The container has ended.
-      }
-    };
-    const findRoute = (containerId: string, port: number): Route | undefined => {
-      const traced = inputs.config.policyLabels === 'on' ? trace(containerId, port) : undefined;
-      if (traced === undefined || traced.verdict === 'denied') return undefined;
-      if (mayRelay(traced)) return 'direct';
-      const { owner, addresses: [address] = [] } = endpointOf(containerId) ?? {};
-      const slot = owner && loopbackSlot(inputs.datapath, owner, port);
-      return slot === undefined || address === undefined ? undefined : { slot, address };
-    };
-    const publish = (
-      containerId: string,
-      from: number,
-      port: number,
-      describe: typeof relayedEvent,
-    ): void => {
-      const endpoint = endpointOf(containerId);
-      if (endpoint === undefined) return;
-      const client = { address: endpoint.addresses[0] ?? '', port: from, protocol: TCP, endpoint };
-      const event = describe({ client, server: { address: '127.0.0.1', port, identity: RESERVED.host } });
-      inputs.monitor.publish({ ...event, revision: inputs.policy.revision });
-    };
-    const onRelayed = (id: string, from: number, port: number): void => publish(id, from, port, relayedEvent);
-    const onRefused = (id: string, from: number, port: number): void => {
-      const traced = trace(id, port);
-      if (traced?.verdict === 'denied') publish(id, from, port, (ends) => refusedEvent(ends, traced));
-    };
-    return followContainers(new LocalhostRelays({ ...inputs, findRoute, onRelayed, onRefused }), inputs);
+    const relays = new LocalhostRelays({
+      ...inputs,
+      findRoute: (containerId, port) => findRoute(inputs, containerId, port),
+      onRelayed: (containerId, clientPort, port) => publishFlow(inputs, { containerId, clientPort, port }),
+      onRefused: (containerId, clientPort, port) => publishRefusal(inputs, { containerId, clientPort, port }),
+    });
+    return followContainers(relays, inputs);
   },
 });
 

@@ -3,7 +3,7 @@ import test from 'node:test';
 import { atOnce, countSteps } from '../../base/core/turns.test-support.ts';
 import { type Named, namedBy, type SeenConnection } from '../../observe/index.ts';
 import { checkPolicyLabels } from '../../policy/index.ts';
-import { confirmed } from './all-hosts.ts';
+import { confirmed } from './confirmed.ts';
 import { shortPeer } from './peers.ts';
 import { suggestionsFor } from './suggestions.ts';
 

@@ -2,29 +2,18 @@
  * The agent's side of `weir policy suggest`, which proposes rules that allow the connections that containers have made.
  * Rules apply on all hosts of a cluster, so this file requests each host's "observations": the connections that it has
  * recorded for its containers, each from one container's point of view (`SeenConnection`).
- *
- * A client's host cannot know whether the rules on the server's host have denied a connection, and a denied one must
- * not be suggested. So this file compares the records of both hosts, before suggestions.ts turns the rest into rules.
- * Functions that return `Steps` are generators, which `inTurns` runs in portions so that they do not block the agent.
  */
-import {
-  type api,
-  eachInSteps,
-  filterInSteps,
-  HostError,
-  inTurns,
-  type Steps,
-} from '../../base/core/index.ts';
+import { type api, HostError, inTurns } from '../../base/core/index.ts';
 import { ANSWER_MS, OBSERVATIONS_QUESTION, PEER_CHANNEL_PORT } from '../../cluster/index.ts';
 import { findNetwork } from '../../network/service/index.ts';
 import type { Site } from '../../policy/index.ts';
+import { confirmed } from './confirmed.ts';
 import type { Lookup } from './looked-up.ts';
 import { type ObservationQuery, type Observations, collectObservations } from './observations.ts';
 import { MIN_PORTS } from './port-ranges.ts';
 import type { SuggestSources } from './sources.ts';
 import { suggestionsFor } from './suggestions.ts';
 import type { Named, SeenConnection } from '../../observe/index.ts';
-import { serviceId, shortPeer } from './peers.ts';
 
 export interface SuggestionQuery extends ObservationQuery {
   project?: string | undefined;
@@ -128,48 +117,4 @@ async function ofAllHosts(
     tolerance.onMissing(error);
   }
   return new Map([[sources.config.nodeName, own], ...answers]);
-}
-
-/** Returns a test for whether one of these connections has reached the server of a client's connection. */
-function* arrivalTest(
-  seen: readonly SeenConnection[],
-): Steps<(egress: SeenConnection, server: Named) => boolean> {
-  const keys = new Set<string>();
-  yield* eachInSteps(seen, (each) => {
-    if (each.direction !== 'ingress' || each.requests !== undefined) return;
-    // an earlier release reports only the text of the peer
-    keys.add(
-      `${serviceId(each)} ${each.protocol} ${each.port} ${each.other ? serviceId(each.other) : each.peer}`,
-    );
-  });
-  return (egress, server) =>
-    [serviceId(egress), shortPeer(egress, server)].some((client) =>
-      keys.has(`${serviceId(server)} ${egress.protocol} ${egress.port} ${client}`),
-    );
-}
-
-/** Returns a connection from the client's point of view, and its server. */
-function fromClientSide(seen: SeenConnection, other: Named): [egress: SeenConnection, server: Named] {
-  const { protocol, port, lastSeen } = seen;
-  if (seen.direction === 'egress') return [seen, other];
-  return [{ ...other, peer: '', direction: 'egress', protocol, port, lastSeen }, seen];
-}
-
-/**
- * Removes the connections that the server's rules have denied. Only the server's host knows that, so this compares what
- * the hosts of client and server have seen. `checked` are the connections from other hosts to which a server has applied
- * L7 rules. For these, the server's host reports the requests that have passed, for both sides.
- */
-export function* confirmed(
-  seen: readonly SeenConnection[],
-  checked: readonly SeenConnection[],
-): Steps<SeenConnection[]> {
-  const [hasArrived, hasL7Rules] = [yield* arrivalTest(seen), yield* arrivalTest(checked)];
-  return yield* filterInSteps(seen, (each) => {
-    // A connection whose peer is no container of this cluster needs no confirmation.
-    if (each.other === undefined || each.other.cluster !== undefined) return true;
-    const ends = fromClientSide(each, each.other);
-    if (each.isUnconfirmed) return hasArrived(...ends) && !hasL7Rules(...ends);
-    return each.requests !== undefined || hasArrived(...ends) || !hasL7Rules(...ends);
-  });
 }

@@ -4,7 +4,7 @@ import { atOnce } from '../../base/core/turns.test-support.ts';
 import type { api } from '../../base/core/index.ts';
 import { isWritable, type Named, namedBy } from '../../observe/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
-import { confirmed } from './all-hosts.ts';
+import { confirmed } from './confirmed.ts';
 import { shortPeer } from './peers.ts';
 import { suggestionsFor } from './suggestions.ts';
 

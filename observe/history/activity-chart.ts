@@ -1,6 +1,7 @@
 /** Turns periods of different lengths into the equal steps of a container's chart. */
 import type { api } from '../../base/core/index.ts';
-import { type Amounts, noAmounts, type Sample } from './host-activity.ts';
+import { add, type Amounts, combine, NO_AMOUNTS } from './amounts.ts';
+import type { Period } from './host-activity.ts';
 
 const MAX_STEPS = 60;
 
@@ -12,35 +13,37 @@ export class ActivityChart {
   /** The steps cover the last `seconds`. */
   constructor(seconds: number) {
     this.stepSeconds = Math.ceil(seconds / MAX_STEPS);
-    this.#steps = Array.from({ length: Math.ceil(seconds / this.stepSeconds) }, noAmounts);
+    this.#steps = Array.from({ length: Math.ceil(seconds / this.stepSeconds) }, () => NO_AMOUNTS);
   }
 
   /** Spreads the amounts of a period evenly over its time, which the steps must cover. */
-  add([startAgo, endAgo, amounts]: Sample): void {
+  add({ startAgo, endAgo, amounts }: Period): void {
     const stepMs = this.stepSeconds * 1000;
     // A period without a length counts as its last millisecond.
     const oldest = Math.max(startAgo, 1);
     const newest = Math.min(endAgo, oldest - 1);
     for (let step = Math.floor(newest / stepMs); step * stepMs < oldest; step++) {
       const overlap = Math.min(oldest, (step + 1) * stepMs) - Math.max(newest, step * stepMs);
-      amounts.forEach((amount, at) => (this.#steps[step]![at]! += (amount * overlap) / (oldest - newest)));
+      this.#steps[step] = combine(
+        this.#steps[step]!,
+        amounts,
+        (sum, amount) => sum + (amount * overlap) / (oldest - newest),
+      );
     }
   }
 
   /** Returns the points, the oldest first. It rounds the running sums, so that rounding changes no total. */
   points(now: number): api.ActivityPoint[] {
-    const sums = noAmounts();
+    let sums = NO_AMOUNTS;
     return this.#steps.toReversed().map((amounts, step, { length }) => {
-      const whole = (at: number): number => {
-        const before = Math.round(sums[at]!);
-        return Math.round((sums[at]! += amounts[at]!)) - before;
-      };
+      const before = sums;
+      sums = add(before, amounts);
+      const { sent, received, ...counts } = combine(sums, before, (a, b) => Math.round(a) - Math.round(b));
       return {
         start: new Date(now - (length - step) * this.stepSeconds * 1000).toISOString(),
-        sentBytes: whole(0),
-        receivedBytes: whole(1),
-        connections: whole(2),
-        denials: whole(3),
+        sentBytes: sent,
+        receivedBytes: received,
+        ...counts,
       };
     });
   }

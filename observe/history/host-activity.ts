@@ -9,6 +9,7 @@
 import { type api, eachInSteps, inTurns, remembering } from '../../base/core/index.ts';
 import { isGeneratedName } from '../../base/identity/index.ts';
 import { inCluster } from '../peer-names.ts';
+import { add, type Amounts, NO_AMOUNTS, rowAmounts } from './amounts.ts';
 import { type EdgeKey, OTHER, parseEnd, parseKey, TAB } from './edge-key.ts';
 import { Column, EdgeTable, type Row } from './edge-table.ts';
 import type { HostHistory } from './host-history.ts';
@@ -18,11 +19,21 @@ import type { Span } from './period-files.ts';
 /** The most rows for which the first use is found. The rows that were used last come first. */
 const MAX_FIRST_SEEN = 100_000;
 
-/** What a chart shows of an edge. The bytes are those that its client has sent and received. */
-export type Amounts = [sent: number, received: number, connections: number, denials: number];
+/**
+ * The amounts of one period, in the short form in which hosts send them. Its times are in ms before the answer, because
+ * the clocks of hosts may differ.
+ */
+type Sample = [
+  startAgo: number,
+  endAgo: number,
+  amounts: [sent: number, received: number, connections: number, denials: number],
+];
 
-/** The amounts of one period. Its times are in ms before the answer, because the clocks of hosts may differ. */
-export type Sample = [startAgo: number, endAgo: number, amounts: Amounts];
+export interface Period {
+  startAgo: number;
+  endAgo: number;
+  amounts: Amounts;
+}
 
 export interface HostActivity extends HostHistory {
   /** For the key of each row in the whole history, the start of its oldest period in ms since 1970. */
@@ -31,11 +42,8 @@ export interface HostActivity extends HostHistory {
   series: [key: string, samples: Sample[]][];
 }
 
-export const noAmounts = (): Amounts => [0, 0, 0, 0];
-
-export function rowAmounts({ verdict }: EdgeKey, totals: readonly number[]): Amounts {
-  const denials = verdict === 'denied' ? totals[Column.drops]! + totals[Column.requests]! : 0;
-  return [totals[Column.sent]!, totals[Column.received]!, totals[Column.accepted]!, denials];
+export function toPeriod([startAgo, endAgo, [sent, received, connections, denials]]: Sample): Period {
+  return { startAgo, endAgo, amounts: { sent, received, connections, denials } };
 }
 
 /** Returns the key of the series that has the amounts of a row. It begins with a client and a server, as a row's key. */
@@ -96,15 +104,14 @@ export class ActivityCollector {
         const [counted] = this.#table.rowOf(key);
         this.#noteUse(counted, period);
         const edge = parseKey(counted);
-        const sum = samples.get(seriesKey(edge)) ?? noAmounts();
-        rowAmounts(edge, totals).forEach((amount, at) => (sum[at]! += amount));
-        samples.set(seriesKey(edge), sum);
+        const series = seriesKey(edge);
+        samples.set(series, add(samples.get(series) ?? NO_AMOUNTS, rowAmounts(edge, totals)));
       }),
     );
     const ago = (time: number): number => Math.max(0, this.#time.end - time);
-    for (const [key, amounts] of samples) {
+    for (const [key, { sent, received, connections, denials }] of samples) {
       const series = this.#series.get(key) ?? [];
-      series.push([ago(period.start), ago(period.end), amounts]);
+      series.push([ago(period.start), ago(period.end), [sent, received, connections, denials]]);
       this.#series.set(key, series);
     }
   }

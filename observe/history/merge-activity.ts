@@ -7,16 +7,10 @@
  */
 import { type api, eachInSteps, remembering, type Steps } from '../../base/core/index.ts';
 import { ActivityChart } from './activity-chart.ts';
+import { add, type Amounts, divide, multiply, NO_AMOUNTS, rowAmounts } from './amounts.ts';
 import { parseEnd, parseKey, TAB } from './edge-key.ts';
 import type { Row } from './edge-table.ts';
-import {
-  type Amounts,
-  hasName,
-  type HostActivity,
-  noAmounts,
-  rowAmounts,
-  seriesKey,
-} from './host-activity.ts';
+import { hasName, type HostActivity, seriesKey, toPeriod } from './host-activity.ts';
 import { endJoiner, linkKey, mergeEdges } from './merge-edges.ts';
 
 export interface ActivityQuery {
@@ -33,23 +27,27 @@ export interface MergeOptions extends ActivityQuery {
 /** For each row, the fraction of each of its amounts that counts. */
 type Shares = Map<Row, Amounts>;
 
-function add(a: Amounts, b: Amounts): Amounts {
-  return a.map((value, at) => value + b[at]!) as Amounts;
-}
-
-function multiply(a: Amounts, b: Amounts): Amounts {
-  return a.map((value, at) => value * b[at]!) as Amounts;
-}
-
-function divide(a: Amounts, b: Amounts): Amounts {
-  return a.map((value, at) => (b[at] === 0 ? 0 : value / b[at]!)) as Amounts;
-}
-
 /** Returns the fraction of the amounts in the rows of an edge that the edge has. */
 function edgeShare(edge: api.Edge, rows: readonly Row[]): Amounts {
   const denials = edge.verdict === 'denied' ? edge.drops + edge.requests : 0;
   const reported = rows.map(([key, totals]) => rowAmounts(parseKey(key), totals)).reduce(add);
-  return divide([edge.sentBytes, edge.receivedBytes, edge.connections, denials], reported);
+  const { sentBytes: sent, receivedBytes: received, connections } = edge;
+  return divide({ sent, received, connections, denials }, reported);
+}
+
+/** Returns, for each series of a host, the fraction of its amounts that counts. */
+function* seriesShares(host: HostActivity, shares: Shares): Steps<Map<string, Amounts>> {
+  const sums = new Map<string, { reported: Amounts; counted: Amounts }>();
+  yield* eachInSteps(host.rows, (row) => {
+    const [key, totals] = row;
+    const edge = parseKey(key);
+    const series = seriesKey(edge);
+    const amounts = rowAmounts(edge, totals);
+    const { reported = NO_AMOUNTS, counted = NO_AMOUNTS } = sums.get(series) ?? {};
+    const part = multiply(amounts, shares.get(row) ?? NO_AMOUNTS);
+    sums.set(series, { reported: add(reported, amounts), counted: add(counted, part) });
+  });
+  return new Map(Array.from(sums, ([series, { reported, counted }]) => [series, divide(counted, reported)]));
 }
 
 /** Adds the part of a host's series that counts to the chart. `isOwn` tells whether an end is the container. */
@@ -59,23 +57,17 @@ function* addSeries(
   shares: Shares,
   isOwn: (end: string) => boolean,
 ): Steps<void> {
-  const sums = new Map<string, { reported: Amounts; counted: Amounts }>();
-  yield* eachInSteps(host.rows, (row) => {
-    const edge = parseKey(row[0]);
-    const [key, amounts] = [seriesKey(edge), rowAmounts(edge, row[1])];
-    const { reported = noAmounts(), counted = noAmounts() } = sums.get(key) ?? {};
-    const part = multiply(amounts, shares.get(row) ?? noAmounts());
-    sums.set(key, { reported: add(reported, amounts), counted: add(counted, part) });
-  });
+  const shareOfSeries = yield* seriesShares(host, shares);
   for (const [key, samples] of host.series) {
-    const { reported = noAmounts(), counted = noAmounts() } = sums.get(key) ?? {};
     const { client, server } = parseKey(key);
     // Between two replicas of a service, the service is both client and server.
-    const [asClient, asServer] = [Number(isOwn(client)), Number(isOwn(server))];
-    for (const [startAgo, endAgo, amounts] of samples) {
-      const [sent, received, ...counts] = multiply(amounts, divide(counted, reported));
-      const bytes = [asClient * sent + asServer * received, asClient * received + asServer * sent] as const;
-      chart.add([startAgo, endAgo, [...bytes, ...counts]]);
+    const asClient = Number(isOwn(client));
+    const asServer = Number(isOwn(server));
+    for (const period of samples.map(toPeriod)) {
+      const counted = multiply(period.amounts, shareOfSeries.get(key) ?? NO_AMOUNTS);
+      const sent = asClient * counted.sent + asServer * counted.received;
+      const received = asClient * counted.received + asServer * counted.sent;
+      chart.add({ ...period, amounts: { ...counted, sent, received } });
     }
     yield;
   }
@@ -106,11 +98,14 @@ export function* mergeActivity(
     if (!hasName(edge.client, name) && !hasName(edge.server, name)) return;
     const share = edgeShare(edge, rows);
     for (const row of rows) shares.set(row, share);
-    const first = Math.min(firstSeen.get(edgeName(rows[0]![0])) ?? Infinity, Date.parse(edge.lastSeen));
+    const [key] = rows[0]!;
+    const first = Math.min(firstSeen.get(edgeName(key)) ?? Infinity, Date.parse(edge.lastSeen));
     addEdge({ ...edge, firstSeen: new Date(first).toISOString() });
   });
-  const samples = hosts.flatMap(({ series }) => series.flatMap(([, each]) => each));
-  const chart = new ActivityChart(samples.reduce((most, [ago]) => Math.max(most, ago / 1000), seconds));
+  const periods = hosts.flatMap(({ series }) => series.flatMap(([_key, samples]) => samples.map(toPeriod)));
+  const chart = new ActivityChart(
+    periods.reduce((most, { startAgo }) => Math.max(most, startAgo / 1000), seconds),
+  );
   const isOwn = remembering((end: string) => hasName(parseEnd(join(end)), name));
   for (const host of hosts) yield* addSeries(chart, host, shares, isOwn);
   return { stepSeconds: chart.stepSeconds, points: chart.points(now) };
