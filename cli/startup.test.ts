@@ -11,7 +11,7 @@ test("commands load none of the agent's code, and rarely used modules only on de
     for (const [, name = ''] of imports) {
       assert.doesNotMatch(
         name,
-        /^(node:http|jsonpath-plus)$|\/core\/(?!ascii-name|container-reference|drop-reasons|duration|help-mark|installation|operations|store-refusal)|\/kernel\/|feature\.js$/,
+        /^(node:http|jsonpath-plus)$|\/core\/(?!ascii-name|container-reference|drop-reasons|duration|help-mark|installation|no-answer|operations|previous-release|store-refusal)|\/kernel\/|feature\.js$/,
         module,
       );
       if (name.startsWith('.')) modules.add(new URL(name, module).href);

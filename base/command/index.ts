@@ -12,6 +12,8 @@ export { openScreen, type Screen, type Size } from './screen.ts';
 export { addHostOption, emptyProgram, execute } from './execute.ts';
 // past the index: loading it would delay each command
 export { parseDuration } from '../core/duration.ts';
+// past the index: loading it would delay each command
+export { describeUnavailable } from '../core/no-answer.ts';
 export { durationText, forSeconds, sinceSeconds } from './duration.ts';
 export { Dialog } from './dialog.ts';
 export { inCluster } from './in-cluster.ts';

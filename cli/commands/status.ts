@@ -9,7 +9,9 @@ import {
   table,
   withOutput,
 } from '../../base/command/index.ts';
-import { type api, isTooOld, PREVIOUS_RELEASE } from '../../base/core/index.ts';
+import type { api } from '../../base/core/index.ts';
+// past the index: loading it would delay each command
+import { isTooOld, PREVIOUS_RELEASE } from '../../base/core/previous-release.ts';
 import { rethrowWithWaiting } from '../../features/bridges/cli.ts';
 
 interface Options extends OutputOptions {

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import {
   CommandError,
   type Context,
+  describeUnavailable,
   hostPort,
   type OutputOptions,
   printable,
@@ -10,7 +11,7 @@ import {
   table,
   withOutput,
 } from '../../base/command/index.ts';
-import { type api, describeUnavailable } from '../../base/core/index.ts';
+import type { api } from '../../base/core/index.ts';
 // past the index: the command must not load the whole policy
 import { commandLines, explainOverride } from '../../policy/advice/override.ts';
 

@@ -7,6 +7,7 @@ import {
   collect,
   CommandError,
   type Context,
+  describeUnavailable,
   facts,
   type OutputOptions,
   printable,
@@ -15,7 +16,7 @@ import {
   usage,
   withOutput,
 } from '../../base/command/index.ts';
-import { type api, describeUnavailable } from '../../base/core/index.ts';
+import type { api } from '../../base/core/index.ts';
 import { parseOptions } from './options.ts';
 
 interface Options extends OutputOptions {
