@@ -10,7 +10,7 @@
  */
 export { ContainerStates, type ContainerState } from './client/container-states.ts';
 export { DockerClient } from './client/docker-client.ts';
-export type { ConnectedContainer } from './client/running-containers.ts';
+export type { ConnectedContainer, ContainerSummary } from './client/running-containers.ts';
 export { readSwarmServices } from './client/swarm-services.ts';
 export { releaseLostAddresses } from './client/lost-addresses.ts';
 export * from './files/index.ts';

@@ -31,8 +31,10 @@ export interface ConnectedContainer {
 }
 
 /** An item of Docker's GET /containers/json. */
-interface ContainerSummary {
+export interface ContainerSummary {
   Id: string;
+  Created: number;
+  State: string;
   Names?: string[] | null;
   Labels?: Record<string, string> | null;
   HostConfig?: { NetworkMode?: string };

@@ -7,6 +7,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../base/command/index.ts';
 import { tryAddress } from '../../base/core/index.ts';
+import type { ContainerSummary } from '../../driver/index.ts';
 
 export const PROJECT = 'com.docker.compose.project';
 export const SERVICE = 'com.docker.compose.service';
@@ -57,13 +58,6 @@ export interface Endpoint extends EndpointSettings {
   NetworkID: string;
   IPAddress: string;
   GlobalIPv6Address: string;
-}
-
-export interface ListedContainer {
-  Id: string;
-  Created: number;
-  State: string;
-  Labels: Labels | null;
 }
 
 export interface Container {
@@ -178,7 +172,7 @@ export class Docker {
   }
 
   /** Lists all containers, running or not. */
-  list(): Promise<ListedContainer[]> {
+  list(): Promise<ContainerSummary[]> {
     return this.#call('GET', '/containers/json?all=true');
   }
 

@@ -35,4 +35,4 @@ export {
   resolveFile,
 } from './compose/program.ts';
 export { findProjects, type Project } from './compose/project.ts';
-export { Docker, type ListedContainer, PROJECT, SERVICE } from './docker.ts';
+export { Docker, PROJECT, SERVICE } from './docker.ts';

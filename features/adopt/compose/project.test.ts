@@ -3,7 +3,8 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { CONFIG_HASH, type ListedContainer, PROJECT, SERVICE } from '../docker.ts';
+import type { ContainerSummary } from '../../../driver/index.ts';
+import { CONFIG_HASH, PROJECT, SERVICE } from '../docker.ts';
 import { upCommand } from './commands.ts';
 import { withDrivers } from './files.ts';
 import { fileFor } from './includes.ts';
@@ -19,7 +20,7 @@ function folderWith(t: TestContext, files: Record<string, string>): string {
   return folder;
 }
 
-function started(folder: string, files: string[], name = 'shop', Created = 1): ListedContainer {
+function started(folder: string, files: string[], name = 'shop', Created = 1): ContainerSummary {
   const Labels = {
     [PROJECT]: name,
     [CONFIG_HASH]: 'h',
@@ -30,7 +31,7 @@ function started(folder: string, files: string[], name = 'shop', Created = 1): L
 }
 
 const PLAIN = { isUsualName: true, program: 'docker compose', services: [], content: {} };
-const commands = (containers: ListedContainer[]) =>
+const commands = (containers: ContainerSummary[]) =>
   listProjects(containers, {}).map((each) => upCommand(each, PLAIN));
 
 test("a project's usual command has -f only if its containers were started with other files than the usual ones", (t) => {

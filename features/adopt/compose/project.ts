@@ -8,7 +8,8 @@
  */
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { CONFIG_HASH, type Labels, type ListedContainer, PROJECT, SERVICE } from '../docker.ts';
+import type { ContainerSummary } from '../../../driver/index.ts';
+import { CONFIG_HASH, type Labels, PROJECT, SERVICE } from '../docker.ts';
 import { COMPOSE_FILES, isOwnFile, overrideBeside, readText } from './files.ts';
 
 type Environment = Record<string, string | undefined>;
@@ -84,11 +85,11 @@ function fromLabels(labels: Labels, env: Environment): Project {
  * Returns each project that has containers. A container needs Compose's config hash to count, because it can inherit
  * the project's name from an image that Compose has built.
  */
-export function listProjects(containers: readonly ListedContainer[], env: Environment): Project[] {
+export function listProjects(containers: readonly ContainerSummary[], env: Environment): Project[] {
   const newest = new Map<string, Labels>();
   // The last `set` below wins, so each project gets the labels of its newest container. Containers of `docker compose
   // run` sort first, and count only if the project has no other.
-  const rank = ({ Labels: labels, Created }: ListedContainer): number =>
+  const rank = ({ Labels: labels, Created }: ContainerSummary): number =>
     labels?.['com.docker.compose.oneoff'] === 'True' ? 0 : Created;
   for (const { Labels: labels } of containers.toSorted((a, b) => rank(a) - rank(b)))
     if (labels?.[PROJECT] !== undefined && CONFIG_HASH in labels) newest.set(labels[PROJECT], labels);
@@ -116,7 +117,7 @@ export interface Choice {
  * Empty if there are neither. Several projects can share a folder and files.
  */
 export function findProjects(
-  containers: readonly ListedContainer[],
+  containers: readonly ContainerSummary[],
   choice: Choice,
   env: Environment,
 ): Project[] {

@@ -8,7 +8,7 @@
  * either end from any state in between.
  */
 import { createHash } from 'node:crypto';
-import { ipFamily } from '../../../base/core/index.ts';
+import { findContainer, ipFamily, ownerReference } from '../../../base/core/index.ts';
 import type { Hooks } from '../compose/hooks.ts';
 import {
   CONFIG_HASH,
@@ -161,12 +161,12 @@ export function stateOf({ State }: Container): Member['state'] {
 
 /** Returns the IDs or names of the containers whose network, process or IPC namespace a container uses. */
 export function hostsOf({ HostConfig: { NetworkMode, PidMode = '', IpcMode = '' } }: Container): string[] {
-  return [NetworkMode, PidMode, IpcMode].flatMap((mode) => /^container:(.+)/.exec(mode)?.[1] ?? []);
+  return [NetworkMode, PidMode, IpcMode].flatMap((mode) => ownerReference(mode) ?? []);
 }
 
 /** Returns whether `reference`, a name or at least 12 digits of an ID, refers to this container. */
 export function isMeant(container: Container, reference: string): boolean {
-  return nameOf(container) === reference || (reference.length >= 12 && container.Id.startsWith(reference));
+  return findContainer([{ id: container.Id, name: nameOf(container) }], reference, 12) !== undefined;
 }
 
 /** Returns the containers on these networks, and the running ones that share a namespace with one of them. */

@@ -9,9 +9,10 @@
 import { realpathSync } from 'node:fs';
 import { type Client, CommandError } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
+import type { ContainerSummary } from '../../../driver/index.ts';
 import { askCompose, type ComposeConfig } from '../compose/program.ts';
 import { type Choice, findProjects, listProjects, type Project } from '../compose/project.ts';
-import { type Container, type Docker, type ListedContainer, PROJECT } from '../docker.ts';
+import { type Container, type Docker, PROJECT } from '../docker.ts';
 import { affectedAmong } from '../move/journal.ts';
 import { Turns } from '../move/turns.ts';
 import { planAdoption } from './adoption.ts';
@@ -44,7 +45,7 @@ const AT_ONCE = 4;
 
 /** Returns the projects to adopt: those that the user has chosen, and all others that read one of their files. */
 function chosenProjects(
-  listed: readonly ListedContainer[],
+  listed: readonly ContainerSummary[],
   inventory: Inventory,
   choice: Choice | undefined,
 ): Project[] {
@@ -68,7 +69,7 @@ function chosenProjects(
  * too.
  */
 function chosenRecords(
-  listed: readonly ListedContainer[],
+  listed: readonly ContainerSummary[],
   inventory: Inventory,
   { choice, mayBeEmpty }: Request,
 ): api.AdoptedProject[] {
@@ -98,7 +99,7 @@ function chosenRecords(
 }
 
 function planParts(
-  listed: readonly ListedContainer[],
+  listed: readonly ContainerSummary[],
   inventory: Inventory,
   request: Request,
 ): Promise<(Part | Skipped)[]> {

@@ -10,6 +10,7 @@ import { existsSync } from 'node:fs';
 import { basename, relative, resolve } from 'node:path';
 import { type Client, CommandError, type Io, printable } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
+import type { ContainerSummary } from '../../../driver/index.ts';
 import * as compose from '../../adopt/index.ts';
 import { addedLines } from './additions.ts';
 import { byService, type Destination, type Edit, planEdits } from './edits.ts';
@@ -17,7 +18,7 @@ import type { OverrideOptions } from './labels.ts';
 
 export interface Target extends Destination {
   /** Docker's API and its containers; undefined if Docker does not answer. */
-  host: { docker: compose.Docker; containers: compose.ListedContainer[] } | undefined;
+  host: { docker: compose.Docker; containers: ContainerSummary[] } | undefined;
   /** Whether the agent's records of written rules could be read. */
   isRecorded: boolean;
 }
@@ -188,7 +189,7 @@ async function servicesWithFiles({ host, config }: Target, names: readonly strin
     ({ Labels }) =>
       Labels?.[compose.PROJECT] === config.name && names.includes(Labels[compose.SERVICE] ?? ''),
   );
-  const describe = async ({ Id, Labels }: compose.ListedContainer): Promise<string[]> => {
+  const describe = async ({ Id, Labels }: ContainerSummary): Promise<string[]> => {
     const [paths, container] = await Promise.all([host!.docker.changedPaths(Id), host!.docker.inspect(Id)]);
     const mounts = (container?.Mounts ?? []).map(({ Destination }) => Destination);
     // A folder is listed because of what is inside it, and Docker creates the folders on which it mounts.
