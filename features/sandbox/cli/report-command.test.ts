@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { withCommands } from '../../../base/command/fake-agent.test-support.ts';
 import { request } from './flows.test-support.ts';
@@ -27,3 +30,21 @@ for (const isComplete of [true, false])
     const report = JSON.parse(out) as Report;
     assert.deepEqual([report.denied.length, report.isComplete], [1, isComplete]);
   });
+
+test("weir report does not take a removed container's short name for the start of another one's ID", async (t) => {
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'weir-report-'));
+  writeFileSync(join(folder.path, 'docker'), '#!/bin/sh\necho db12cafe /other 2026-01-01T00:00:00Z\n', {
+    mode: 0o755,
+  });
+  const path = process.env['PATH'];
+  t.after(() => void (process.env['PATH'] = path));
+  process.env['PATH'] = folder.path;
+  await using agent = await fakeAgent({
+    'GET /v1/sandbox/starts': [],
+    'GET /v1/flows/hosts': [],
+    'POST /v1/flows/flush': { isComplete: true },
+    'POST /v1/flows': (response: ServerResponse) => void response.end(),
+  });
+  assert.match((await agent.weir('report db')).err, /neither the container db nor flows of it/);
+  assert.equal((JSON.parse((await agent.weir('report db12 -o json')).out) as Report).container, 'other');
+});
