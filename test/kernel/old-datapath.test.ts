@@ -1,8 +1,10 @@
 /** The agent refuses the datapath of a release before the previous one, and changes nothing. */
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import test from 'node:test';
+import { fileURLToPath } from 'node:url';
 import { STORE_REFUSAL_FILE } from '../../base/core/index.ts';
 import { BpfObject } from '../../base/kernel/index.ts';
 import { hasOldDatapath } from '../../bpf/index.ts';
@@ -57,4 +59,21 @@ test('the agent refuses an old datapath with the code that ends its restarts, an
   assert.ok(unit.includes(`\nRestartPreventExitStatus=${code}\n`));
   assert.deepEqual(readdirSync(folder), ['weir_config']);
   assert.ok(!existsSync(join(place.folder, 'state')));
+});
+
+test("the packages' check before a restart exits with 3 only for an old datapath, and starts no agent", async () => {
+  await using place = new Place();
+  using bpffs = scratchBpffs();
+  const weir = fileURLToPath(new URL('../../../bin/weir', import.meta.url));
+  const flags = [`--bpffs=${bpffs.path}`, `--run-dir=${place.folder}`, `--state-dir=${place.folder}/state`];
+  const check = (): number | null =>
+    spawnSync(
+      process.execPath,
+      [weir, 'agent', '--check-upgrade', `--plugin-socket=${place.plugin}`, ...flags],
+      { timeout: 120_000 },
+    ).status;
+  assert.equal(check(), 0);
+  assert.ok(!existsSync(join(place.folder, 'state')));
+  pin(bpffs.path, ['weir_config'], 1);
+  assert.equal(check(), 3);
 });
