@@ -3267,8 +3267,7 @@ components:
           type: string
           enum: [asked, started, expired, evicted, overload, unknown]
           description: >-
-            What limits the time: the query, the start of the history, the days or the size that it may have. It is
-            unknown for a host with an earlier release.
+            What limits the time: the query, the start of the history, the days or the size that it may have.
         gaps: { type: array, items: { $ref: '#/components/schemas/Gap' }, description: The oldest first }
     Gap:
       type: object

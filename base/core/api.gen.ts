@@ -533,7 +533,7 @@ export interface ObservedTime {
   node: string;
   /** The last seconds are covered, but for the gaps; absent if that is unknown */
   seconds?: number;
-  /** What limits the time: the query, the start of the history, the days or the size that it may have. It is unknown for a host with an earlier release. */
+  /** What limits the time: the query, the start of the history, the days or the size that it may have. */
   reason: 'asked' | 'started' | 'expired' | 'evicted' | 'overload' | 'unknown';
   /** The oldest first */
   gaps?: Gap[];

@@ -54,14 +54,14 @@ async function openFirewall(context: TestContext, config: object = {}) {
     ruleLoader: new Slot<(load: () => Promise<void>) => (policy: object) => Promise<void>>(),
     beforeCommit: [] as (() => Promise<void>)[],
   };
-  const [modes, nodes, sparedNetworks] = [[] as unknown[], [] as object[], [] as (() => unknown)[]];
+  const [modes, sparedNetworks] = [[] as unknown[], [] as (() => unknown)[]];
   const { hostFirewall, status } = await hostFirewallSubsystem.open({
     ...{ extensions, sparedNetworks, log: silentLog, supervisor: host.supervisor },
     config: {
       ...{ stateDir: host.stateDir, nodeName: 'one', nodeLabels: [], etcd: [] },
       ...{ masqueradePorts: MASQUERADE_PORTS, ...config },
     },
-    cluster: { nodes: { list: () => nodes } },
+    cluster: { nodes: { list: () => [] } },
     managed: { onChange: events.onManaged, visitors: [] },
     etcdVisitors: { onChange: events.onVisitors },
     storedLists: { ...events, set: (name: string) => host.sets.get(name) },
@@ -72,7 +72,7 @@ async function openFirewall(context: TestContext, config: object = {}) {
       enforcement: { setHost: (subject?: { isAudit: boolean }) => modes.push(subject?.isAudit) },
     },
   } as never);
-  return { host, hostFirewall, status, events, extensions, modes, nodes, sparedNetworks };
+  return { host, hostFirewall, status, events, extensions, modes, sparedNetworks };
 }
 
 test('the programs get the mode of the firewall, and no host while it is off', async (context) => {
@@ -96,14 +96,12 @@ test('the firewall follows the hosts, the visitors of etcd, its sets, and change
   });
 });
 
-test('the policy refuses rules with a missing set, and those that another host cannot read', async (context) => {
-  const { host, extensions, nodes } = await openFirewall(context);
+test('the policy refuses rules with a missing set', async (context) => {
+  const { host, extensions } = await openFirewall(context);
   const check = (): void => extensions.ruleCheck.value([OFFICE]);
   assert.throws(check, { code: 'FIREWALL_SET' });
   host.sets.set('office', entriesOf('20.0.0.1'));
   check();
-  nodes.push({ name: 'old' });
-  assert.throws(check, { code: 'HOST_OUTDATED' });
 });
 
 test('the rules of the policy reach the firewall, and return from it into a store that is empty', async (context) => {

@@ -61,7 +61,6 @@ const NOTHING_SEEN: Seen = {
   seen: [],
   running: [],
   lookups: [],
-  hasEarlierRelease: false,
   coveredSeconds: 0,
 };
 

@@ -95,7 +95,6 @@ export class Site {
           seen: this.seen,
           running: [],
           lookups: this.lookups,
-          hasEarlierRelease: false,
           coveredSeconds: 86_400,
         };
       },

@@ -34,12 +34,11 @@ function seen(own: Named, other: Named, more: Partial<SeenConnection> = {}): See
 }
 
 test('a peer is named with its project where the name alone would select others', () => {
-  const egressWith = (running: Named[], hasEarlierRelease = false): string[] | undefined =>
-    atOnce(suggestionsFor)([seen(WEB, DB)], { running, hasEarlierRelease })[0]?.egress;
+  const egressWith = (running: Named[]): string[] | undefined =>
+    atOnce(suggestionsFor)([seen(WEB, DB)], { running })[0]?.egress;
   assert.deepEqual(egressWith([DB, service('db', 'blog', 'other')]), ['db:80']);
   assert.deepEqual(egressWith([service('db', 'blog')]), ['db@shop:80']);
   assert.deepEqual(egressWith([{ ...service('store', 'blog'), containerName: 'db' }]), ['db@shop:80']);
-  assert.deepEqual(egressWith([service('db', 'blog')], true), ['db:80']);
 });
 
 test('a peer on another network does not open that whole network', () => {
@@ -61,9 +60,9 @@ test("a request with an error counts only if the server's host had no rules on r
   assert.deepEqual(atOnce(confirmed)([...ofClient, seen(WEB, DB)], [arrived]), []);
 });
 
-test("a datagram counts only if the server's host has let it in, also one of an earlier release", () => {
+test("a datagram counts only if the server's host has let it in", () => {
   const sent = seen(WEB, DB, { protocol: 17, isUnconfirmed: true });
-  const { other: _, ...arrived } = seen(DB, WEB, { protocol: 17 });
+  const arrived = seen(DB, WEB, { protocol: 17 });
   assert.deepEqual(atOnce(confirmed)([sent], []), []);
   assert.deepEqual(atOnce(confirmed)([sent, arrived], []), [sent, arrived]);
 });

@@ -55,7 +55,6 @@ export interface Seen {
   lookups: Lookup[];
   /** The IPv6 prefixes of the sites of all hosts. */
   site?: Site;
-  hasEarlierRelease: boolean;
   /** For how many seconds the records of all hosts go back. */
   coveredSeconds: number;
 }
@@ -85,15 +84,14 @@ export async function collectSeen(
     running: all.flatMap(({ running }) => running),
     lookups: all.flatMap(({ lookups = [] }) => lookups),
     site: [...new Set(all.flatMap(({ site = [] }) => site))],
-    hasEarlierRelease: all.some(({ coverage }) => coverage === undefined),
-    coveredSeconds: Math.min(...all.map(({ coverage }) => coverage?.seconds ?? 0)),
+    coveredSeconds: Math.min(...all.map(({ coverage }) => coverage.seconds ?? 0)),
   };
 }
 
 /** Returns for how long the observations of each host are complete. Rejects as `collectSuggestions`. */
 export async function collectObservedTimes(sources: SuggestSources): Promise<api.ObservedTime[]> {
   const all = await ofAllHosts(sources, { network: undefined, seconds: 1, isBrief: true });
-  return Array.from(all, ([node, { coverage }]) => ({ node, ...(coverage ?? { reason: 'unknown' }) }));
+  return Array.from(all, ([node, { coverage }]) => ({ node, ...coverage }));
 }
 
 /** Returns the observations of each running host. */

@@ -4,7 +4,7 @@
  */
 import { eachInSteps, filterInSteps, type Steps } from '../../base/core/index.ts';
 import type { Named, SeenConnection } from '../../observe/index.ts';
-import { serviceId, shortPeer } from './peers.ts';
+import { serviceId } from './peers.ts';
 
 /**
  * Removes the connections that the server's rules may have denied. `checked` are the connections from other hosts to
@@ -33,16 +33,15 @@ export function* confirmed(
 function* serverRecords(
   records: readonly SeenConnection[],
 ): Steps<(seen: SeenConnection, other: Named) => boolean> {
-  const key = (server: Named, { protocol, port }: SeenConnection, client: string): string =>
-    `${serviceId(server)} ${protocol} ${port} ${client}`;
+  const key = (server: Named, { protocol, port }: SeenConnection, client: Named): string =>
+    `${serviceId(server)} ${protocol} ${port} ${serviceId(client)}`;
   const keys = new Set<string>();
   yield* eachInSteps(records, (each) => {
-    if (each.direction !== 'ingress' || each.requests !== undefined) return;
-    // an earlier release reports only the text of the peer
-    keys.add(key(each, each, each.other ? serviceId(each.other) : each.peer));
+    if (each.direction === 'ingress' && each.requests === undefined && each.other !== undefined)
+      keys.add(key(each, each, each.other));
   });
   return (seen, other) => {
     const [client, server] = seen.direction === 'egress' ? [seen, other] : [other, seen];
-    return [serviceId(client), shortPeer(client, server)].some((name) => keys.has(key(server, seen, name)));
+    return keys.has(key(server, seen, client));
   };
 }

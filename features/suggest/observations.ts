@@ -22,7 +22,7 @@ export interface ObservationQuery {
   isBrief?: boolean;
 }
 
-/** The observations of one host. Hosts of an earlier release send only `seen` and `running`. */
+/** The observations of one host. */
 export interface Observations {
   seen: SeenConnection[];
   running: Named[];
@@ -32,7 +32,7 @@ export interface Observations {
   /** The IPv6 prefixes that `internet` leaves out on this host. */
   site?: Site;
   /** The covered time, as durations instead of dates, because the clocks of hosts may differ. */
-  coverage?: Omit<api.ObservedTime, 'node'>;
+  coverage: Omit<api.ObservedTime, 'node'>;
 }
 
 /** Returns the connections and containers of this host. */

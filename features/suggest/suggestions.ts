@@ -13,7 +13,7 @@ import {
   type Lists,
   type PeerText,
 } from './learner.ts';
-import { clearPeers, exactPeer, shortPeer } from './peers.ts';
+import { clearPeers, exactPeer } from './peers.ts';
 import { toLabelItems } from './requests.ts';
 
 const DIRECTIONS = ['ingress', 'egress'] as const;
@@ -36,8 +36,6 @@ export interface SuggestionScope extends Pick<
 > {
   network?: string | undefined;
   project?: string | undefined;
-  /** Set if a host would refuse labels with a project or a network in a peer. */
-  hasEarlierRelease?: boolean;
 }
 
 /**
@@ -47,7 +45,7 @@ export interface SuggestionScope extends Pick<
  */
 export function* suggestionsFor(
   seen: readonly SeenConnection[],
-  { network, project, running = [], hasEarlierRelease, ...learning }: SuggestionScope = {},
+  { network, project, running = [], ...learning }: SuggestionScope = {},
 ): Steps<api.PolicySuggestion[]> {
   const isWanted = (each: Named): boolean =>
     !isPod(each) &&
@@ -55,7 +53,7 @@ export function* suggestionsFor(
     (project === undefined || each.project === project);
   const found = yield* filterInSteps(seen, isWanted);
   const others = found.length > 0 && (network ?? project) !== undefined ? running.filter(isWanted) : [];
-  const peerText = hasEarlierRelease ? shortPeer : yield* clearPeers([...running, ...seen]);
+  const peerText = yield* clearPeers([...running, ...seen]);
   const suggestions: api.PolicySuggestion[] = [];
   for (const service of yield* learnServices(seen, { ...learning, isWanted, others, running })) {
     suggestions.push(suggestionFor(service, peerText));
