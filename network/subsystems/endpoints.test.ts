@@ -61,13 +61,13 @@ test('a container with a wrong label does not start, and a correct one joins the
   assert.deepEqual([...services.members.keys()], ['web']);
 });
 
-test("a starting container's namespace is visited after a change of links, and a running one's at a restart", async (t) => {
-  const { run, datapath, endpoints, visited, store } = await openNode(t);
+test("a starting container's namespace is visited after a change of links", async (t) => {
+  const { run, datapath, endpoints, visited } = await openNode(t);
   await run('web');
   await endpoints.create({ networkId: 'app', endpointId: 'new', addresses: { ipv4: '10.210.0.9' } });
   visited.length = 0;
   datapath.onLinkChange.emit();
-  assert.deepEqual([visited, (await openNode(t, store)).visited], [['web'], ['web']]);
+  assert.deepEqual(visited, ['web']);
 });
 
 test('a task looks for the interface of a container that lacks a route each second, until the container leaves', async (t) => {

@@ -51,7 +51,7 @@ function standInDatapath(rig: ReturnType<typeof restoring>, steps: string[], ser
   };
   return Object.assign(fake, {
     ...{ enforcement: rig.enforcement, policyMap: rig.policyMap },
-    object: { maps: rig.fake.maps, once: (_name: string, work: () => void) => work() },
+    object: { maps: rig.fake.maps },
     restoreEndpoints: (restore: () => Promise<void>) => (steps.push('restore endpoints'), restore()),
     ...{ onLinkChange: new Listeners(), onRemoving: new Listeners(), onActivated: new Listeners() },
     ipcache: { onHost: new Listeners(), sources: { host: [] as string[], floating: [] as string[] } },
