@@ -163,6 +163,11 @@ export function addressBits(family: Family): 32 | 128 {
   return family === 4 ? 32 : 128;
 }
 
+/** Returns the CIDR that has only this address. */
+export function hostPrefix(address: string): string {
+  return `${address}/${addressBits(ipFamily(address))}`;
+}
+
 /** Returns the number of addresses in a CIDR, including the first and the last. */
 export function cidrSize(cidr: Cidr): bigint {
   return cidr.family === 4 ? BigInt(new Netmask(cidr.text).size) : 1n << BigInt(128 - cidr.length);

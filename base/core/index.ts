@@ -45,6 +45,7 @@ export * from './same-json.ts';
 export * from './subsystem.ts';
 export * from './supervisor.ts';
 export * from './unfinished-calls.ts';
+export * from './unless-gone.ts';
 export * from './web-ports.ts';
 export * from './weir-labels.ts';
 export * from './yaml.ts';

@@ -12,3 +12,10 @@ export function remembering<K, V extends object | string | boolean>(
     return result;
   };
 }
+
+/** Sets an entry as the latest one, and removes the oldest if there are too many. */
+export function setLatest<Value>(map: Map<string, Value>, key: string, value: Value, limit: number): void {
+  map.delete(key);
+  map.set(key, value);
+  if (map.size > limit) map.delete(map.keys().next().value!);
+}

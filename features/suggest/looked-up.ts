@@ -7,7 +7,7 @@
  * published port of this host. And a mail server queries MX records of names that it never connects to. Both
  * kinds get an entry for the lookup alone.
  */
-import { UDP } from '../../base/core/index.ts';
+import { setLatest, UDP } from '../../base/core/index.ts';
 import type { Named, SeenConnection } from '../../observe/index.ts';
 import { isPeerName } from '../../policy/index.ts';
 import { DNS_PORT } from './lookups.ts';
@@ -75,10 +75,4 @@ export class LookedUp {
     const all = [...this.#clients.values()].flatMap(({ lookups }) => [...lookups.values()]);
     return all.filter(({ lastSeen }) => lastSeen >= time);
   }
-}
-
-function setLatest<Value>(map: Map<string, Value>, key: string, value: Value, limit: number): void {
-  map.delete(key);
-  map.set(key, value);
-  if (map.size > limit) map.delete(map.keys().next().value!);
 }

@@ -6,6 +6,7 @@
  * namespace the container really has.
  */
 import { readFileSync, statSync } from 'node:fs';
+import { unlessGone } from '../../base/core/index.ts';
 import { denyLabels, readPolicyTexts } from '../../policy/index.ts';
 import { type Datapath, SandboxLink } from '../datapath/index.ts';
 import type { Container, Runtime } from './contract.ts';
@@ -92,7 +93,7 @@ function faultOfGuest(
   if (!guests.all().some((rule) => rule.guest.id === id && rule.owner === owner.id))
     return `it is in the network namespace of ${owner.name}, so give these labels to that one`;
   const weirIfindexes = new Set(datapath.endpoints.list().map(({ ifindex }) => ifindex));
-  const links = unlessEnded(() => new SandboxLink(`/proc/${pid}/ns/net`, '').siblings()) ?? [];
+  const links = unlessGone(() => new SandboxLink(`/proc/${pid}/ns/net`, '').siblings()) ?? [];
   return links.every(({ peerIndex = 0 }) => weirIfindexes.has(peerIndex))
     ? undefined
     : `it uses the networks of ${owner.name}, so disconnect that one from those that are not weir's`;
@@ -101,7 +102,7 @@ function faultOfGuest(
 /** Returns why the rules of a container outside weir's namespaces do not apply; undefined if it has no network at all. */
 function faultOutside({ pid }: RunningWorkload, inode: number): string | undefined {
   const read = (table: string): string =>
-    unlessEnded(() => readFileSync(`/proc/${pid}/net/${table}`, 'latin1')) ?? '';
+    unlessGone(() => readFileSync(`/proc/${pid}/net/${table}`, 'latin1')) ?? '';
   // The host's namespace is tested first, because it may have a million routes. The file `route` has a heading, and no
   // line for the loopback device.
   const hasNetwork =
@@ -113,13 +114,5 @@ function faultOutside({ pid }: RunningWorkload, inode: number): string | undefin
 
 /** Returns 0 if the namespace is gone. */
 function readInode(path: string): number {
-  return unlessEnded(() => statSync(path, { throwIfNoEntry: false })?.ino) ?? 0;
-}
-
-function unlessEnded<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
+  return unlessGone(() => statSync(path, { throwIfNoEntry: false })?.ino) ?? 0;
 }

@@ -59,7 +59,7 @@ export function headerChanges(layers: Layers, request: HttpRequest): HeaderMatch
   ];
 }
 
-function putsSecret({ secret, mismatch }: HeaderMatch): boolean {
+export function putsSecret({ secret, mismatch }: HeaderMatch): boolean {
   return secret !== undefined && (mismatch === 'ADD' || mismatch === 'REPLACE');
 }
 

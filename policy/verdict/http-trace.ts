@@ -4,7 +4,7 @@
  */
 import { findDenial } from '../requests/denials.ts';
 import type { HttpFilter } from '../requests/filter.ts';
-import { decideHttp, headerChanges } from '../requests/http.ts';
+import { decideHttp, headerChanges, putsSecret } from '../requests/http.ts';
 import { operationWords } from '../requests/operations.ts';
 import type { HttpRequest } from '../requests/request.ts';
 import type { HeaderMatch } from '../rule.ts';
@@ -127,10 +127,6 @@ function withLabelled(changes: readonly HeaderMatch[], secrets: readonly KnownSe
   const isKept = ({ name, mismatch }: HeaderMatch): boolean =>
     mismatch === 'LOG' || !set.some((each) => each.name === name);
   return [...changes.filter(isKept), ...set];
-}
-
-function putsSecret({ secret, mismatch }: HeaderMatch): boolean {
-  return secret !== undefined && (mismatch === 'ADD' || mismatch === 'REPLACE');
 }
 
 function changeText(match: HeaderMatch): string {

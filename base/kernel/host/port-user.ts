@@ -2,8 +2,8 @@
  * Finds out through procfs whether a port of the host is in use, and by which process. The error for a port that cannot
  * be published can then name that process, such as "nginx (pid 812)".
  */
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
-import { addressFromBytes } from '../../core/index.ts';
+import { readdirSync, readlinkSync } from 'node:fs';
+import { addressFromBytes, readHostFile } from '../../core/index.ts';
 
 /** A port of the host. `address` is an address of the host, or 0.0.0.0 or :: for all addresses of a family. */
 export interface HostPort {
@@ -26,7 +26,7 @@ interface Socket {
 /** Returns the sockets of one family that are bound to a port, in this network namespace. */
 function socketsAt(table: string, port: number): Socket[] {
   const suffix = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
-  const rows = readContent(`/proc/self/net/${table}`).split('\n').slice(1);
+  const rows = readHostFile(`/proc/self/net/${table}`).split('\n').slice(1);
   return rows.flatMap((row) => {
     const [, local = '', , state = '', , , , , , inode = ''] = row.trim().split(/\s+/);
     return local.endsWith(suffix) ? [{ address: local.slice(0, -suffix.length), state, inode }] : [];
@@ -56,7 +56,7 @@ export function boundAddresses(port: Omit<HostPort, 'address'>): string[] {
 export function portUser(port: HostPort): string | undefined {
   const wanted = filesOn(port);
   for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name)))
-    if (opens(pid, wanted)) return `${readContent(`/proc/${pid}/comm`).trim()} (pid ${pid})`;
+    if (opens(pid, wanted)) return `${readHostFile(`/proc/${pid}/comm`).trim()} (pid ${pid})`;
   return undefined;
 }
 
@@ -74,13 +74,5 @@ function opens(pid: string, wanted: ReadonlySet<string>): boolean {
     return readdirSync(`/proc/${pid}/fd`).some((fd) => wanted.has(readlinkSync(`/proc/${pid}/fd/${fd}`)));
   } catch {
     return false; // the process has ended or closed the file
-  }
-}
-
-function readContent(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
   }
 }

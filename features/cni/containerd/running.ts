@@ -6,6 +6,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { unlessGone } from '../../../base/core/index.ts';
 import type { RunningWorkload } from '../../../network/endpoint/index.ts';
 import type { AttachmentTable } from '../attachments/table.ts';
 import { CONTAINERD_SOCKET, withContainerd } from './connect.ts';
@@ -67,12 +68,4 @@ async function read(socket: string, { namespace, id, pid }: Task): Promise<Runni
   if (container === undefined) return undefined;
   const { labels } = container;
   return { id: workloadId({ namespace, container }), name: labels[`${NERDCTL}name`] || id, labels, pid };
-}
-
-function unlessGone<T>(get: () => T): T | undefined {
-  try {
-    return get();
-  } catch {
-    return undefined;
-  }
 }

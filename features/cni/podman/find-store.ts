@@ -8,6 +8,7 @@
  */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename } from 'node:path';
+import { unlessGone } from '../../../base/core/index.ts';
 
 export const SQLITE = 'db.sql';
 /** The number of processes to check: the relay, netavark and Podman, and some wrappers. */
@@ -25,15 +26,6 @@ export function findStore(caller = 0): string {
     if (open !== undefined) return open;
   }
   return DEFAULT_STORE;
-}
-
-/** Returns undefined if `read` throws. A process, and its files in /proc, may disappear at any time. */
-function unlessGone<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
 }
 
 function parentPid(pid: number): number {

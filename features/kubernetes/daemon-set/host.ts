@@ -5,18 +5,10 @@
  * pod: the proxies, and the process that holds the firewall's guard. This file also reads and writes files of the node.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import {
-  cpSync,
-  existsSync,
-  lstatSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { cpSync, existsSync, lstatSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 
 import { CommandError } from '../../../base/command/index.ts';
+import { readHostFile } from '../../../base/core/index.ts';
 import { MARK } from '../remedies.ts';
 import type { NodeFiles } from './host-name.ts';
 
@@ -38,15 +30,6 @@ const KUBELET_CONFIGS = [
   '/var/lib/rancher/rke2/agent/kubelet.kubeconfig',
   '/var/lib/kubelet/kubeconfig',
 ];
-
-/** Returns the text of a file, or '' if it cannot be read. */
-function read(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
-  }
-}
 
 /** Whether a package or the archive has installed weir on the node. The pod then uses that agent, and starts none. */
 export function hasOwnInstallation(): boolean {
@@ -113,7 +96,7 @@ export function startOnNode(command: readonly string[]): ChildProcess {
 
 /** Moves a process into the cgroups of the node's init process. The runtime kills all that stay in the pod's cgroups. */
 function leavePod(pid: number): void {
-  for (const line of read('/proc/1/cgroup').trim().split('\n')) {
+  for (const line of readHostFile('/proc/1/cgroup').trim().split('\n')) {
     const [, controllers = '', path = ''] = /^\d+:(?:name=)?([^:]*):(.*)$/.exec(line) ?? [];
     const file = (controllers === '' ? ['', 'unified'] : [controllers])
       .map((hierarchy) => `${ROOT}/sys/fs/cgroup/${hierarchy}${path}/cgroup.procs`)
@@ -125,10 +108,10 @@ function leavePod(pid: number): void {
 /** Returns the address at which kubelet reaches the API server. Its ClusterIP works only after weir has started. */
 export function kubeletServer(): string {
   const running = readdirSync('/proc')
-    .filter((pid) => /^\d+$/.test(pid) && read(`/proc/${pid}/comm`) === 'kubelet\n')
-    .flatMap((pid) => /\0--kubeconfig[=\0]([^\0]+)/.exec(read(`/proc/${pid}/cmdline`))?.[1] ?? []);
+    .filter((pid) => /^\d+$/.test(pid) && readHostFile(`/proc/${pid}/comm`) === 'kubelet\n')
+    .flatMap((pid) => /\0--kubeconfig[=\0]([^\0]+)/.exec(readHostFile(`/proc/${pid}/cmdline`))?.[1] ?? []);
   for (const path of [...running, ...KUBELET_CONFIGS]) {
-    const server = /\bserver"?:\s*["']?(https:\/\/[^\s"',}]+)/.exec(read(ROOT + path))?.[1];
+    const server = /\bserver"?:\s*["']?(https:\/\/[^\s"',}]+)/.exec(readHostFile(ROOT + path))?.[1];
     if (server !== undefined) return server;
   }
   throw new CommandError("cannot find kubelet's kubeconfig, which has the address of the API server", {

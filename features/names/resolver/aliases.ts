@@ -1,4 +1,5 @@
 /** The aliases (CNAME) that one container has resolved. Some clients follow an alias with a query of their own. */
+import { setLatest } from '../../../base/core/index.ts';
 import type { Target } from '../proxy/message.ts';
 
 /** The least time for which an alias is allowed. A client needs a moment for its next query, also if the time to live is 0. */
@@ -50,11 +51,4 @@ export class Aliases {
     for (const target of this.#targets.keys())
       if (this.#valid(target).length === 0) this.#targets.delete(target);
   }
-}
-
-/** Sets an entry as the latest one, and removes the oldest if there are too many. */
-export function setLatest<Value>(map: Map<string, Value>, key: string, value: Value, limit: number): void {
-  map.delete(key);
-  map.set(key, value);
-  if (map.size > limit) map.delete(map.keys().next().value!);
 }

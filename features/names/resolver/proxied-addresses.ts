@@ -2,9 +2,8 @@
  * Finds the addresses of the names that one container reaches through an upstream proxy. The agent chooses them
  * (rules/proxied-names.ts). A name that the container has resolved before keeps its addresses while the agent is silent.
  */
-import { monotonicClock } from '../../../base/core/index.ts';
+import { monotonicClock, setLatest } from '../../../base/core/index.ts';
 import { isProxyable } from '../rules/proxyable.ts';
-import { setLatest } from './aliases.ts';
 import type { ResolverParts } from './answers.ts';
 import type { Client } from './protocol.ts';
 import { BRIEF_MS, LONG_MS } from './questions.ts';

@@ -9,8 +9,7 @@
  * If there is no reply at all, the client gets the single address that weir's BPF map of names has. If the map lacks the
  * name, Docker's DNS server answers, which knows only the containers of this host.
  */
-import { monotonicClock } from '../../../base/core/index.ts';
-import { setLatest } from './aliases.ts';
+import { monotonicClock, setLatest } from '../../../base/core/index.ts';
 import type { RemoteName } from './protocol.ts';
 import { type Ask, BRIEF_MS } from './questions.ts';
 

@@ -18,7 +18,7 @@ import {
   type ListAdvice,
   type ListTarget,
 } from '../../../policy/advice/list-entry.ts';
-import { hostEntity, isContainer, refusedName } from '../../../policy/advice/peers.ts';
+import { hostEntity, isContainer, refusedLookup, refusedName } from '../../../policy/advice/peers.ts';
 import {
   type Direction,
   labelValues,
@@ -57,7 +57,6 @@ import {
   LOOKUP,
   memberAt,
   OTHERS,
-  refusedLookup,
   type Sighting,
   WORLD,
 } from './sighting.ts';

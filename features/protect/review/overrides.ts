@@ -3,9 +3,9 @@ import type { api } from '../../../base/core/index.ts';
 // past the index: see sighting.ts
 import { isDnsName } from '../../../policy/advice/allowance.ts';
 import type { Override } from '../../../policy/advice/override.ts';
-import { hostEntity, isContainer, refusedName } from '../../../policy/advice/peers.ts';
+import { hostEntity, isContainer, refusedLookup, refusedName } from '../../../policy/advice/peers.ts';
 import type { PolicyView } from '../policy-view.ts';
-import { refusedLookup, type Sighting } from './sighting.ts';
+import type { Sighting } from './sighting.ts';
 
 /** Returns the names of the ends that are cut off, the client first. */
 export function cutEnds({ cuts }: PolicyView, flow: api.Flow): string[] {

@@ -13,7 +13,7 @@ import {
 import { type FlowKind, type Named, namedBy, privateRangeAround } from '../../../observe/index.ts';
 // past the index: it does not export the advice, which the page imports directly too
 import { addressText, askedName, isAttempt, isDnsName, lacksRule } from '../../../policy/advice/allowance.ts';
-import { hostEntity, isContainer, refusedName } from '../../../policy/advice/peers.ts';
+import { hostEntity, isContainer, refusedLookup } from '../../../policy/advice/peers.ts';
 import { METADATA } from '../../../policy/index.ts';
 import { BROADCAST, HIDDEN, INTERNET, isInInternet } from '../entries.ts';
 import { type Member, selectorName } from '../protection.ts';
@@ -87,11 +87,6 @@ function isStray(flow: api.Flow): boolean {
 function isStrayLookup(name: string, searchDomain: string | undefined): boolean {
   if (!isDnsName(name) || /^_https?\._tcp\.|\.(in-addr|ip6)\.arpa$/.test(name)) return true;
   return searchDomain !== undefined && name.slice(0, -searchDomain.length - 1).includes('.');
-}
-
-/** Returns the name whose lookup the client's rules have refused. */
-export function refusedLookup(flow: api.Flow): string | undefined {
-  return flow.direction === 'ingress' ? undefined : refusedName(flow);
 }
 
 function withId(sighting: Omit<Sighting, 'id'>, detail = ''): Sighting {

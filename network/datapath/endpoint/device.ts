@@ -5,7 +5,7 @@
  * reaches the container. table.ts decides when each step happens.
  */
 import { closeSync, openSync } from 'node:fs';
-import { addressBits, ipFamily, IPV6_MTU } from '../../../base/core/index.ts';
+import { hostPrefix, ipFamily, IPV6_MTU } from '../../../base/core/index.ts';
 import type { Family, Log } from '../../../base/core/index.ts';
 import type { DatapathObject } from '../../../bpf/index.ts';
 import { ensureSysctl } from '../../../base/kernel/index.ts';
@@ -58,10 +58,6 @@ export interface DeviceConfig {
   mac: string;
   /** MTU of the container's interface. */
   mtu: number;
-}
-
-function hostPrefix(address: string): string {
-  return `${address}/${addressBits(ipFamily(address))}`;
 }
 
 export class EndpointDevices {

@@ -7,6 +7,7 @@
  * or removed. The hosts may run different versions of weir, so the result of this algorithm must never change.
  */
 import { createHash } from 'node:crypto';
+import { targetName } from '../service/backend-numbers.ts';
 import type { Target } from '../service/frontend.ts';
 
 /**
@@ -26,10 +27,6 @@ interface Candidate {
    * Grows by the backend's weight in each round. The backend takes a position whenever this reaches the largest weight.
    */
   credit: number;
-}
-
-function targetName({ address, port }: Target): string {
-  return `${address} ${port}`;
 }
 
 function toCandidate(target: Target): Candidate {

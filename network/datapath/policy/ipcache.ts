@@ -13,7 +13,7 @@
  * /8, and the flag IPCACHE_UNROUTABLE because it belongs to the cluster (the hosts that run weir together): an address
  * in it is reachable only if a container has it.
  */
-import { addressBits, cidrContains, ipFamily, Listeners, parseCidr } from '../../../base/core/index.ts';
+import { cidrContains, hostPrefix, ipFamily, Listeners, parseCidr } from '../../../base/core/index.ts';
 import type { Cidr } from '../../../base/core/index.ts';
 import { IpcacheFlag } from '../../../bpf/index.ts';
 import type { IpcacheEntry, IpcacheKey, Maps } from '../../../bpf/index.ts';
@@ -97,10 +97,6 @@ function isSame(a: IpcacheEntry | undefined, b: IpcacheEntry): boolean {
     a.announced === b.announced &&
     a.groups.filter(Boolean).join() === b.groups.join()
   );
-}
-
-function hostPrefix(address: string): string {
-  return `${address}/${addressBits(ipFamily(address))}`;
 }
 
 function ipcacheKey(cidr: Cidr): IpcacheKey {

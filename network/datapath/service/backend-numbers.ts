@@ -31,7 +31,7 @@ export function isBalanced(flags: number): boolean {
   return (flags & ServiceFlag.SERVICE_BALANCED) !== 0;
 }
 
-function targetName({ address, port }: Target): string {
+export function targetName({ address, port }: Target): string {
   return `${address} ${port}`;
 }
 

@@ -12,15 +12,12 @@ import { isBalanced } from './backend-numbers.ts';
 import type { BalancedPort } from './balanced-port.ts';
 import type { PortFrontend } from './port-frontends.ts';
 import { isWildcard } from './port-table.ts';
+import { serviceKeyText } from './relayed-backends.ts';
 
 export interface PublicPortOptions {
   map: Maps['service'];
   /** Whether an address is that of a service, or belongs to a network of weir. */
   isInternal: (address: string) => boolean;
-}
-
-function frontendName({ address, port, protocol }: ServiceKey): string {
-  return `${address} ${port} ${protocol}`;
 }
 
 /**
@@ -33,7 +30,7 @@ function isPublic({ kind, key }: PortFrontend): boolean {
 
 export class PublicPorts {
   readonly #options: PublicPortOptions;
-  /** The owner of each frontend, by `frontendName`. `owner` is the key of the service's port. */
+  /** The owner of each frontend, by `serviceKeyText`. `owner` is the key of the service's port. */
   readonly #owners = new Map<string, { owner: string; kind: PortFrontend['kind'] }>();
 
   constructor(options: PublicPortOptions) {
@@ -41,7 +38,7 @@ export class PublicPorts {
   }
 
   isExternal(key: ServiceKey): boolean {
-    return this.#owners.get(frontendName(key))?.kind === 'external';
+    return this.#owners.get(serviceKeyText(key))?.kind === 'external';
   }
 
   /** Throws UserError PORT_IN_USE if one of these frontends is taken, or is not allowed for the port. */
@@ -51,7 +48,7 @@ export class PublicPorts {
       const refuse = (reason: string): never => {
         throw new UserError('PORT_IN_USE', `port ${key.port}/${protocol} of ${key.address} ${reason}`);
       };
-      const other = this.#owners.get(frontendName(key));
+      const other = this.#owners.get(serviceKeyText(key));
       // Between two ports on the host's own addresses, the bound sockets detect the conflict.
       const hasSockets = kind === 'host' && other?.kind === 'host';
       if (other !== undefined && other.owner !== owner && !hasSockets) refuse('is in use by another service');
@@ -64,7 +61,7 @@ export class PublicPorts {
 
   /** Records the new frontends of the service's port with the key `owner`, and forgets its former ones. */
   replace(owner: string, before: readonly PortFrontend[], now: readonly PortFrontend[]): void {
-    for (const { key } of before.filter(isPublic)) this.#owners.delete(frontendName(key));
-    for (const { key, kind } of now.filter(isPublic)) this.#owners.set(frontendName(key), { owner, kind });
+    for (const { key } of before.filter(isPublic)) this.#owners.delete(serviceKeyText(key));
+    for (const { key, kind } of now.filter(isPublic)) this.#owners.set(serviceKeyText(key), { owner, kind });
   }
 }

@@ -21,6 +21,7 @@ import { isBalanced } from './backend-numbers.ts';
 import type { Frontend } from './frontend.ts';
 import { ANY, isOnOwnAddress, isWildcard, PortTable } from './port-table.ts';
 import type { EndpointPort, Entry, PublishedPort } from './port-table.ts';
+import { serviceKeyText } from './relayed-backends.ts';
 
 /** A port that `docker run -p` requests. */
 export interface PortRequest {
@@ -115,10 +116,6 @@ function needsReverseEntry({ address, hostAddress }: PublishedPort): boolean {
   return (
     address !== hostAddress && ipFamily(address) === ipFamily(hostAddress) && !LOOPBACK.test(hostAddress)
   );
-}
-
-function serviceKeyText({ address, port, protocol }: ServiceKey): string {
-  return `${address} ${port} ${protocol}`;
 }
 
 function hostPortName({ address, port, protocol }: HostPort): string {

@@ -38,15 +38,15 @@ export class RelayedBackends {
   /** Deletes what an earlier process left and nothing has added since. */
   sweep(): void {
     const keys = [...this.#map.entries()].map(([key]) => key);
-    this.#map.deleteAll(keys.filter((key) => !this.#uses.has(backendName(key))));
+    this.#map.deleteAll(keys.filter((key) => !this.#uses.has(serviceKeyText(key))));
   }
 
   #change(keys: readonly ServiceKey[], next: (uses: boolean[]) => boolean[]): void {
     const changes = keys.flatMap((key): [ServiceKey, number][] => {
-      const before = this.#uses.get(backendName(key)) ?? [];
+      const before = this.#uses.get(serviceKeyText(key)) ?? [];
       const uses = next(before);
-      if (uses.length === 0) this.#uses.delete(backendName(key));
-      else this.#uses.set(backendName(key), uses);
+      if (uses.length === 0) this.#uses.delete(serviceKeyText(key));
+      else this.#uses.set(serviceKeyText(key), uses);
       return relayFlags(uses) === relayFlags(before) ? [] : [[key, relayFlags(uses)]];
     });
     this.#map.deleteAll(changes.flatMap(([key, flags]) => (flags === 0 ? [key] : [])));
@@ -59,6 +59,6 @@ function relayFlags(uses: readonly boolean[]): number {
   return RelayedFlag.RELAYED_PUBLISHED | (uses.includes(true) ? RelayedFlag.RELAYED_FLOATING : 0);
 }
 
-function backendName({ address, port, protocol }: ServiceKey): string {
+export function serviceKeyText({ address, port, protocol }: ServiceKey): string {
   return `${address} ${port} ${protocol}`;
 }
