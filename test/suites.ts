@@ -269,6 +269,7 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
     name: 'clusters',
     files: `churn cluster cluster-* encryption health lost-member managed-cluster native-routing own-networks small-mtu span-*
       swarm`,
+    peers: 'dockerd-28 release-9e541de7',
     concerns: CLUSTER,
   },
   {
@@ -395,7 +396,7 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
   },
   {
     name: 'shapes of stacks',
-    files: 'adopt-restarts adopt-shapes adopt-shapes-28',
+    files: 'adopt-changes adopt-restarts adopt-shapes adopt-shapes-28',
     peers: 'compose dockerd-28',
     concerns: 'features/adopt features/suggest/cli',
   },

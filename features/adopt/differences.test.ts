@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import test from 'node:test';
-import { bridgeDifferences, ruleDifferences } from './differences.ts';
-import { PROJECT, SERVICE } from './docker.ts';
+import { bridgeDifferences, hashDifferences, ruleDifferences } from './differences.ts';
+import { CONFIG_HASH, PROJECT, SERVICE } from './docker.ts';
 
 test('status names an adopted project that has a bridge, its own or a shared one', () => {
   const projects = [{ name: 'shop', folder: '/shop', command: '', networks: ['proxy'], files: [] }];
@@ -13,6 +13,16 @@ test('status names an adopted project that has a bridge, its own or a shared one
     [lines('proxy', 'weir'), lines('lan', 'macvlan', 'shop'), lines('new', 'bridge', 'blog')],
     [0, 0, 0],
   );
+});
+
+test('status names an adopted project whose network has lost the hash by which Compose notices a change', () => {
+  const projects = [{ name: 'shop', folder: '/shop', command: '', networks: [], files: [] }];
+  const lines = (version: string, more = {}) =>
+    hashDifferences(projects, [
+      { name: 'net', labels: { [PROJECT]: 'shop', 'com.docker.compose.version': version, ...more } },
+    ]).length;
+  assert.deepEqual([lines('2.31.0'), lines('5.5.1'), lines('2.9.0'), lines('1.29.2')], [1, 1, 0, 0]);
+  assert.deepEqual([lines('5.5.1', { [CONFIG_HASH]: 'h' }), lines('5.5.1', { [PROJECT]: 'blog' })], [0, 0]);
 });
 
 test('status names written rules that a container lacks, until the user has changed them', () => {

@@ -14,6 +14,8 @@ import { shellWord } from './compose/shell-word.ts';
 
 const PROJECT = 'com.docker.compose.project';
 const SERVICE = 'com.docker.compose.service';
+const CONFIG_HASH = 'com.docker.compose.config-hash';
+const VERSION = 'com.docker.compose.version';
 const CONFIG_FILES = 'com.docker.compose.project.config_files';
 /** The most files in a cache. */
 const MAX_FILES = 16;
@@ -46,6 +48,26 @@ export function bridgeDifferences(
     const command = `weir adopt -p ${shellWord(name)}`;
     return `the adopted project ${name} runs on a bridge again (${names.join(', ')}): run ${command} in ${folder}, or ${command} --undo`;
   });
+}
+
+/**
+ * Returns a message for each adopted project that has a network without the hash that its Compose, from 2.31 on, had given
+ * it (compose/network-hash.ts).
+ */
+export function hashDifferences(
+  projects: readonly api.AdoptedProject[],
+  networks: readonly Labelled[],
+): string[] {
+  const unhashed = networks.filter(
+    ({ labels = {} }) =>
+      !(CONFIG_HASH in labels) && (labels[VERSION] ?? '').localeCompare('2.31', 'en', { numeric: true }) >= 0,
+  );
+  return projects
+    .filter(({ name }) => unhashed.some(({ labels }) => labels?.[PROJECT] === name))
+    .map(
+      ({ name, folder }) =>
+        `Compose would not apply a change to the networks of the adopted project ${name}: take it down and up once, in ${folder}`,
+    );
 }
 
 type WrittenService = api.WrittenRules['services'][number];

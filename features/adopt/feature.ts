@@ -13,7 +13,7 @@ import { dockerSubsystem } from '../../driver/feature.ts';
 import { driverName } from '../../driver/index.ts';
 import { rulesForBridge } from '../../network/datapath/index.ts';
 import { networksSubsystem } from '../../network/feature.ts';
-import { bridgeDifferences, moveDifferences, ruleDifferences } from './differences.ts';
+import { bridgeDifferences, hashDifferences, moveDifferences, ruleDifferences } from './differences.ts';
 import { filtersBridge, innerRules } from './inner-rules.ts';
 import { AdoptionRecords } from './records.ts';
 import { readSmallFile } from './small-file.ts';
@@ -60,8 +60,10 @@ const adoptionSubsystem = defineSubsystem({
       ]);
       // During a move, networks and containers are in between two states, so only the move is reported.
       if (moves.length > 0 || !docker.isWatching) return moveDifferences(moves);
+      const networks = projects.length > 0 ? await docker.networks(signal) : [];
       return [
-        ...(projects.length > 0 ? bridgeDifferences(projects, await docker.networks(signal)) : []),
+        ...bridgeDifferences(projects, networks),
+        ...hashDifferences(projects, networks),
         ...(rules.length > 0 ? ruleDifferences(rules, files.running(), readSmallFile) : []),
       ];
     };

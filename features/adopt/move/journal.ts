@@ -11,7 +11,6 @@ import { createHash } from 'node:crypto';
 import { findContainer, ipFamily, ownerReference } from '../../../base/core/index.ts';
 import type { Hooks } from '../compose/hooks.ts';
 import {
-  CONFIG_HASH,
   type Container,
   type Endpoint,
   endpointsOf,
@@ -103,16 +102,6 @@ export function specOf(network: Network, defaults: readonly string[]): NetworkSp
   }));
   const families = { EnableIPv6, ...(EnableIPv4 !== undefined && { EnableIPv4 }) };
   return { Name, Driver, ...families, Internal, Attachable, IPAM: { ...IPAM, Config }, Options, Labels };
-}
-
-/**
- * Returns the specification with another driver, and without Compose's config hash. Compose replaces a network whose
- * hash does not match its definition, and the containers then lose their DNS names. It leaves a network without that
- * label alone until `docker compose down`, whichever files it is given.
- */
-export function withDriver(spec: NetworkSpec, Driver: string): NetworkSpec {
-  const { [CONFIG_HASH]: _hash, ...Labels } = spec.Labels ?? {};
-  return { ...spec, Driver, Labels };
 }
 
 /** Returns the specification with Docker's IPAM driver in place of weir's, and the same subnets. */

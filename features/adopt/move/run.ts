@@ -11,11 +11,12 @@ import { type Client, CommandError } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
 import { overrideBeside, withoutDrivers } from '../compose/files.ts';
 import { valueAt } from '../compose/marked-lines.ts';
+import { type Definition, withNewHash } from '../compose/network-hash.ts';
 import { askCompose, type ComposeConfig } from '../compose/program.ts';
-import type { Project } from '../compose/project.ts';
-import { type Docker, endpointsOf } from '../docker.ts';
+import { listProjects, type Project } from '../compose/project.ts';
+import { CONFIG_HASH, type Docker, endpointsOf, NETWORK_KEY, PROJECT } from '../docker.ts';
 import { leavingWeir, type Move, type Part, type Plan, titleOf } from '../plan/plan.ts';
-import { type Journal, journalId, specOf, withDockerIpam, withDriver } from './journal.ts';
+import { type Journal, journalId, specOf, withDockerIpam } from './journal.ts';
 import { Placeholders } from './placeholders.ts';
 import { check, findMembers, reach, type Reaching, writeFiles } from './reach.ts';
 import { Restarter } from './restarter.ts';
@@ -81,16 +82,40 @@ function requireLeft({ name, networks, content }: ComposeConfig): void {
     );
 }
 
-/** Checks the edited files with Compose, before any container stops. */
+/** Checks the edited files with Compose, before any container stops. Resolves to what it has read, if anything. */
 async function confirmFiles(
   { read, leavesWeir }: Part,
   action: Plan['action'],
   { env }: Setting,
-): Promise<void> {
-  if (read === undefined || (action === 'undo' && leavesWeir !== true)) return;
+): Promise<ComposeConfig[]> {
+  if (read === undefined || (action === 'undo' && leavesWeir !== true)) return [];
   const config = await askCompose(withPresentFiles(read.project), env);
   if (action === 'adopt') requireAdopted(read.config, config);
   else requireLeft(config);
+  return [config];
+}
+
+/** Gives the new networks the hashes of their edited definitions. `known` are the projects that were read since the edit. */
+async function updateHashes(
+  { networks }: Journal,
+  known: readonly ComposeConfig[],
+  { docker, env }: Setting,
+): Promise<void> {
+  const configs = new Map<string, ComposeConfig | undefined>(known.map((each) => [each.name, each]));
+  const projects = listProjects(await docker.list(), env);
+  for (const network of networks) {
+    const {
+      [PROJECT]: owner = '',
+      [NETWORK_KEY]: key = '',
+      [CONFIG_HASH]: hash,
+    } = network.before.Labels ?? {};
+    if (hash === undefined) continue;
+    const project = projects.find(({ name }) => name === owner);
+    if (project !== undefined && !configs.has(owner))
+      configs.set(owner, await askCompose(withPresentFiles(project), env).catch(() => undefined));
+    const definition = valueAt(configs.get(owner)?.content, ['networks', key]) as Definition | undefined;
+    network.after = withNewHash(network, definition ?? (project === undefined ? 'down' : 'unreadable'));
+  }
 }
 
 async function beginJournal(
@@ -103,10 +128,10 @@ async function beginJournal(
     .map((network) => specOf(network, bridgeDefaults))
     .map((before) => ({
       before,
-      after: withDriver(
-        leaving.includes(before.Name) ? withDockerIpam(before) : before,
-        action === 'adopt' ? 'weir' : 'bridge',
-      ),
+      after: {
+        ...(leaving.includes(before.Name) ? withDockerIpam(before) : before),
+        Driver: action === 'adopt' ? 'weir' : 'bridge',
+      },
     }));
   const members = await findMembers(
     docker,
@@ -203,7 +228,9 @@ export async function runMove(
       signal.throwIfAborted();
       const begun = (journal = await beginJournal(move, action, setting));
       writeFiles('after', begun);
-      for (const part of move.parts) await confirmFiles(part, action, setting);
+      const configs: ComposeConfig[] = [];
+      for (const part of move.parts) configs.push(...(await confirmFiles(part, action, setting)));
+      await updateHashes(begun, configs, setting);
       const forward = reaching(begun, setting, signal);
       await reach('after', begun, forward);
       return { started: begun, how: forward };
