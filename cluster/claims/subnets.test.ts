@@ -50,6 +50,7 @@ test('a subnet is kept from other networks and from a release only while its net
 test('a client counts as creating networks during a request, and for a moment afterwards', async () => {
   const { subnets, clock } = host('a');
   const seen = [subnets.isCreating, await subnets.forNetwork(among(FIRST), async () => subnets.isCreating)];
+  subnets.noteNetwork();
   seen.push(subnets.isCreating);
   clock.ms += 1_500;
   assert.deepEqual([...seen, subnets.isCreating], [false, true, true, false]);

@@ -17,6 +17,8 @@ export const NETWORKS = 'networks/';
 const CLAIM_MS = 5_000;
 /** The time in which a client that has created a network, such as Compose, is expected to create its next one. */
 const NEXT_NETWORK_MS = 1_500;
+/** The longest time that a busy dockerd is expected to need from a network's subnet to the call that creates it. */
+const CREATION_MS = 10_000;
 
 /** Yields the free subnets that overlap none of `taken`, the preferred one first. */
 type Candidates = (taken: readonly string[]) => Iterable<string>;
@@ -38,7 +40,7 @@ export class SubnetClaims {
   readonly #lock = new KeyedLock();
   /** The number of calls of `forNetwork` and `withSubnet` that have not ended. */
   #running = 0;
-  #lastRequestAt = -Infinity;
+  #creatingUntil = -Infinity;
 
   constructor(claims: Claims, shared: Store, clock: Clock = monotonicClock) {
     this.#claims = claims;
@@ -48,7 +50,12 @@ export class SubnetClaims {
 
   /** Whether a client is creating networks on this host. Their names are not known before they exist. */
   get isCreating(): boolean {
-    return this.#running > 0 || this.#clock.now() - this.#lastRequestAt < NEXT_NETWORK_MS;
+    return this.#running > 0 || this.#clock.now() < this.#creatingUntil;
+  }
+
+  /** Call it when a client's network has reached the driver. */
+  noteNetwork(): void {
+    this.#creatingUntil = this.#clock.now() + NEXT_NETWORK_MS;
   }
 
   /**
@@ -61,7 +68,11 @@ export class SubnetClaims {
       this.#shared.isConnected === false ? Promise.resolve(undefined) : this.#claimInTurn(candidates);
     const isLate = sleep(CLAIM_MS, undefined, { ref: false });
     const using = Promise.race([claiming.catch(() => undefined), isLate]).then(use);
-    return this.#reserveDuring(claiming, using).finally(() => (this.#lastRequestAt = this.#clock.now()));
+    const noted = using.then((result) => {
+      this.#creatingUntil = this.#clock.now() + CREATION_MS;
+      return result;
+    });
+    return this.#reserveDuring(claiming, noted);
   }
 
   /**

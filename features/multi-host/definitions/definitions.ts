@@ -6,6 +6,7 @@
  */
 import type { Subsystem, Task } from '../../../base/core/index.ts';
 import type { IdentityAllocator } from '../../../base/identity/index.ts';
+import type { SubnetClaims } from '../../../cluster/index.ts';
 import type {
   ConfiguredContainers,
   Endpoints,
@@ -145,12 +146,18 @@ function openNetworks(
     },
     release: (subnet) => slices.release(subnet),
   });
-  answerRequests(networks, sharedNetworks, subnets);
+  answerRequests(networks, sharedNetworks, subnets, cluster.subnets);
   return sharedNetworks;
 }
 
 /** Adds the listeners with which the creation of a network and the choice of an address consult the cluster. */
-export function answerRequests(networks: Networks, shared: ClusterNetworks, subnets: NetworkSubnets): void {
+export function answerRequests(
+  networks: Networks,
+  shared: ClusterNetworks,
+  subnets: NetworkSubnets,
+  claims: SubnetClaims,
+): void {
+  networks.onRequest.add((request) => void (shared.isCopy(request) || claims.noteNetwork()));
   networks.onCopyCheck.add((request) => shared.isCopy(request));
   networks.onSpanRequest.add((request) => shared.check(request));
   networks.onClusterCheck.add(() => shared.hasNetworks);

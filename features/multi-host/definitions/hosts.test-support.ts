@@ -26,10 +26,15 @@ function localStore(): Store {
   return store;
 }
 
+/** The steps of a creation: Docker requests a pool, calls the driver, and stores the network. */
+type Step = 'pool' | 'driver' | 'store';
+
 class FakeDocker implements NetworkSpecs {
   readonly specs = new Map<string, DockerNetworkSpec & { poolId: string }>();
-  /** Runs once, after the next creation has passed the check of its name. */
-  meanwhile: (() => Promise<unknown>) | undefined;
+  /** Each runs once, before a step of the next creation, which has passed the check of its name by then. */
+  readonly before: Partial<Record<Step, () => Promise<unknown>>> = {};
+  /** The most networks that have existed at one time. */
+  most = 0;
   readonly #parts: { name: string; ipam: Ipam; networks: Networks };
   #count = 0;
 
@@ -44,17 +49,24 @@ class FakeDocker implements NetworkSpecs {
 
   async create(spec: DockerNetworkSpec): Promise<string> {
     const { name, ipam, networks } = this.#parts;
-    const { meanwhile } = this;
-    this.meanwhile = undefined;
-    await meanwhile?.();
+    await this.#pause('pool');
     const id = `${name}-${++this.#count}`;
     const subnet = spec.IPAM.Config[0]?.Subnet ?? '';
     const pool = await ipam.requestPool({ addressSpace: 'local', subnet, range: '', ipv6: false });
     const gateway = await ipam.requestAddress({ poolId: pool.id, address: '', isGateway: true });
     const options = { isolation: 'network', ports: 'publish', isSpanned: true } as const;
     const gateways = { ipv4: gateway.replace(/\/.*/, '') };
+    const settings = { pools: [pool.cidr], internal: false, options: spec.Options };
+    await this.#pause('driver');
+    networks.onRequest.emit(settings);
+    await Promise.all(networks.onSpanRequest.emit(settings)).catch(async (error: unknown) => {
+      await ipam.releasePool(pool.id);
+      throw error;
+    });
+    await this.#pause('store');
     await networks.create({ id, internal: false, options, pools: [pool.cidr], gateways });
     this.specs.set(id, { ...spec, IPAM: specOf('', pool.cidr).IPAM, poolId: pool.id });
+    this.most = Math.max(this.most, this.specs.size);
     await networks.setName(id, spec.Name);
     return id;
   }
@@ -67,6 +79,12 @@ class FakeDocker implements NetworkSpecs {
 
   async overlapping(): Promise<string[]> {
     return [];
+  }
+
+  async #pause(step: Step): Promise<void> {
+    const run = this.before[step];
+    delete this.before[step];
+    await run?.();
   }
 }
 
@@ -95,7 +113,7 @@ export async function openHost(name: string, shared: Store, cidr = '10.210.0.0/1
     ...{ usersOf: async () => [], isUsedHere: () => state.isUsed, onRemoved: async () => {} },
     ...{ confirm: () => claims.confirm(), claim: async () => [], release: (each) => slices.release(each) },
   });
-  answerRequests(networks, cluster, subnets);
+  answerRequests(networks, cluster, subnets, subnetClaims);
   /** Reads the cluster's networks again, because the store in memory reports no changes, and compares. */
   const compare = (): Promise<void> => cluster.open(() => {}).then(() => cluster.compare());
   const named = (network: string) => [...docker.specs.values()].filter(({ Name }) => Name === network);

@@ -26,12 +26,12 @@ import {
 import type { Entry, Store, Watch, WatchEvent } from '../../../base/kvstore/index.ts';
 import { NETWORKS as PREFIX, type SubnetClaims } from '../../../cluster/index.ts';
 import {
-  type Network,
   type Networks,
   type NetworkSettings,
   type NetworkSpecs,
   usedSubnets,
 } from '../../../network/endpoint/index.ts';
+import { CopyTurn } from './copy-turn.ts';
 import {
   type Common,
   COPY_LABEL,
@@ -84,8 +84,6 @@ const CHECK_MS = 1_000;
 
 /** The longest time for which a container waits until its new network is compared with the cluster's. */
 const SETTLE_MS = 10_000;
-/** The age up to which a network without a name is expected to get one. */
-const NAMELESS_MS = 5_000;
 /** The age at which an empty network may be replaced. A Compose that still creates its containers would miss it. */
 const IDLE_MS = 30_000;
 
@@ -114,8 +112,7 @@ export class ClusterNetworks {
   readonly #changes = new Changes();
   /** The IDs of the networks that have adopted the cluster's subnets (subnets.ts) and have had no container yet. */
   readonly #idle = new Set<string>();
-  /** The creation of a copy that is under way. */
-  #copying: Promise<unknown> | undefined;
+  readonly #turn: CopyTurn;
   /** Whether a copy has to wait, because a client is creating networks. */
   #isCopyDue = false;
   /** Whether this host has got the cluster's networks since its start, or has found that it cannot. */
@@ -123,6 +120,7 @@ export class ClusterNetworks {
 
   constructor(options: ClusterNetworksOptions) {
     this.#options = options;
+    this.#turn = new CopyTurn({ ...options, clock: options.clock ?? monotonicClock });
   }
 
   /** Why networks of the cluster differ on this host. */
@@ -180,17 +178,16 @@ export class ClusterNetworks {
 
   /**
    * Rejects with UserError NETWORK_IN_USE if a new network may replace one that other hosts use. Compose removes a
-   * network and creates another one to change its options: see returning-networks.ts.
+   * network and creates another one to change its options: see returning-networks.ts. Also keeps a
+   * client's network and a copy apart (copy-turn.ts).
    */
   async check(request: NetworkSettings): Promise<void> {
+    await this.#turn.admit(request);
     if (this.isCopy(request)) return;
     const removed = [...this.#common.values()].filter(
       ({ id }) => this.#options.networks.find(id) === undefined,
     );
-    const checked = Promise.allSettled([
-      this.#copying,
-      ...removed.map((network) => this.#keepIfUsed(network)),
-    ]);
+    const checked = Promise.allSettled(removed.map((network) => this.#keepIfUsed(network)));
     await Promise.race([checked, sleep(CHECK_MS, undefined, { ref: false })]);
     this.#returning.requireNone();
   }
@@ -432,41 +429,17 @@ export class ClusterNetworks {
       .filter(({ isSpanned, isOfSwarm }) => isSpanned === true && isOfSwarm !== true);
     const present = new Set([...this.#common.keys(), ...spanned.map(({ name }) => name)]);
     this.#isCopyDue = false;
-    for (const [name, spec] of wanted) {
-      if (present.has(name)) continue;
-      if (this.#mayGetNamesake()) this.#isCopyDue = true;
-      else await (this.#copying = this.#create(spec));
-    }
-  }
-
-  /** Whether a client is creating a network whose name is not known yet. It may be the one that this host lacks. */
-  #mayGetNamesake(): boolean {
-    const { networks, creations } = this.#options;
-    const isNew = ({ id, name, isSpanned }: Network): boolean =>
-      isSpanned === true &&
-      name === undefined &&
-      networks.ageMs(id) < NAMELESS_MS &&
-      !this.list().some((each) => each.id === id);
-    return creations.isCreating || networks.list().some(isNew);
+    for (const [name, spec] of wanted) if (!present.has(name)) await this.#create(spec);
   }
 
   async #create(shared: SharedNetwork): Promise<void> {
-    const { origin: _, further: _further, isFixed: _isFixed, ...spec } = shared;
-    const { creations } = this.#options;
-    const { requests } = creations;
-    const { Name: name } = spec;
+    const { Name: name } = shared;
     if (this.#now() < (this.#retries.get(shared)?.at ?? -Infinity)) return;
     try {
-      const id = await this.#options.docker.create({
-        ...spec,
-        Labels: { ...spec.Labels, [COPY_LABEL]: 'true' },
-      });
-      // A client has begun to create a network meanwhile, maybe with this name. `check` holds it until the copy is gone.
-      if (creations.requests !== requests && (await this.#tryRemove(id))) {
-        this.#isCopyDue = true;
-        return;
-      }
-      this.#common.set(name, { name, id, subnets: specSubnets(spec), ...originField(shared) });
+      const id = await this.#turn.create(shared);
+      this.#isCopyDue ||= id === undefined;
+      if (id === undefined) return;
+      this.#common.set(name, { name, id, subnets: specSubnets(shared), ...originField(shared) });
       this.#returning.handleCreated(name);
       this.#problems.delete(name);
     } catch (error) {

@@ -202,16 +202,6 @@ test('copies no network while a client creates networks, and has the networks on
   assert.deepEqual([host.named('shop').length, hasClusterNetworks(host.networks)], [1, true]);
 });
 
-test('takes its copy back if a client creates a network at the same moment', async () => {
-  const host = await openHost('a', await fullNetwork());
-  host.docker.meanwhile = () => host.docker.create(specOf('shop'));
-  await host.compare();
-  assert.deepEqual(
-    host.named('shop').map(({ Labels }) => Labels),
-    [{}],
-  );
-});
-
 test("removes its copy if a client's network of that name appears after it", async () => {
   const host = await openHost('a', await fullNetwork());
   await host.compare();
