@@ -51,6 +51,12 @@ const CLUSTER = {
     '',
     listOf(hostAndPort),
   ),
+  allowUnencrypted: setting(
+    '[true|false]',
+    'let this host create or join a cluster without encryption although a host has a public address',
+    'false',
+    oneOf('true', 'false'),
+  ),
   noMdns: setting(
     '[true|false]',
     'neither announce this host nor look for others with mDNS',

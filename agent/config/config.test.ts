@@ -47,6 +47,7 @@ test('has the documented defaults', () => {
     etcdCertificates: undefined,
     clusterName: 'default',
     join: [],
+    allowUnencrypted: 'false',
     noMdns: 'false',
     routing: 'vxlan',
     tunnel: 'auto',

@@ -47,7 +47,7 @@ spec:
             {{- range $name, $value := .Values.settings }}
             {{- if kindIs "slice" $value }}{{ $value = join "," $value }}{{ end }}
             {{- /* Helm reads on and off as booleans */}}
-            {{- if and (kindIs "bool" $value) (ne $name "no-mdns") }}{{ $value = ternary "on" "off" $value }}{{ end }}
+            {{- if and (kindIs "bool" $value) (not (has $name (list "no-mdns" "allow-unencrypted"))) }}{{ $value = ternary "on" "off" $value }}{{ end }}
             {{- if not (kindIs "string" $value) }}{{ $value = toJson $value }}{{ end }}
             - {{ printf "--%s=%s" $name $value | replace "$" "$$" | quote }}
             {{- end }}

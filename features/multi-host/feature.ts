@@ -30,7 +30,7 @@ import {
   runtimeSubsystem,
   servicesSubsystem,
 } from '../../network/feature.ts';
-import { type Extensions, namedService } from '../../network/index.ts';
+import { addressOfNode, type Extensions, namedService } from '../../network/index.ts';
 import type { MembershipHooks } from './cluster/sources.ts';
 import { encryptionRoutes, openEncryptionReports } from './cluster/encryption.ts';
 import { openProbing } from './cluster/health.ts';
@@ -41,6 +41,7 @@ import { openClusterSync } from './cluster/sync.ts';
 import type { ClusterContainers } from './containers/containers.ts';
 import { listDnsNames } from './containers/remote-containers.ts';
 import { hostsUsing } from './definitions/network-users.ts';
+import { admitAtStart } from './encryption/admission.ts';
 import { Encryption, removeEncryption } from './encryption/encryption.ts';
 import { compareWireguardPrograms } from './encryption/wireguard-process.ts';
 import { HostHealth } from './health/host-health.ts';
@@ -78,10 +79,14 @@ export const encryptionSubsystem = defineSubsystem({
       supervisor,
       log: log.child('cluster'),
     });
+    const restore = async (): Promise<void> => {
+      await admitAtStart(cluster.store, encryption.setting, { config, address: addressOfNode(inputs) });
+      await encryption.restore();
+    };
     return {
       encryption,
       comparisons,
-      restore: () => encryption.restore(),
+      restore,
       serve: () => encryption.serve(),
       close: () => encryption.close(),
     };

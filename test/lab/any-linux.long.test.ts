@@ -16,7 +16,7 @@ import { run } from './run.ts';
 const SLOW = { timeoutMs: 900_000 };
 const PATH = 'export PATH=$PATH:/usr/local/bin:/opt/bin';
 const UPLINK = `ip link add eth0 up type veth peer name lan0; ip link set lan0 up
-  ip address add 192.0.2.2/24 dev eth0; ip route add default via 192.0.2.1`;
+  ip address add 192.168.2.2/24 dev eth0; ip route add default via 192.168.2.1`;
 /** The answer to /cgi-bin/slow has one line at once, and another when /tmp/go exists. */
 const SITE = String.raw`mkdir -p /www/cgi-bin; echo hello >/www/public
   printf '#!/bin/sh\necho; echo first; until rm /tmp/go; do sleep 0.1; done 2>/dev/null; echo last\n' >/www/cgi-bin/slow

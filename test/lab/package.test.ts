@@ -24,7 +24,7 @@ const TEST_CODE =
   /\/dist\/(test|bench)\/|test-support|\.test\.|fakes?\b|sample|golden|schema-check|assert-empty/;
 
 const UPLINK = `ip link add eth0 up type veth peer name lan0; ip link set lan0 up
-  ip address add 192.0.2.2/24 dev eth0; ip route add default via 192.0.2.1`;
+  ip address add 192.168.2.2/24 dev eth0; ip route add default via 192.168.2.1`;
 
 const LONG = isLong ? NEEDS_SYSTEMD : { skip: 'runs with --long' };
 
@@ -267,7 +267,7 @@ test('a host that has used many features is after apt purge as before the instal
     docker run -d --name out --network two -l weir.egress=example.com:443 lab sleep 3600
     docker create --name idle --network two lab true
     weir firewall set all:22; weir firewall mode audit; weir block add 203.0.113.9
-    weir floating add lan 192.0.2.100`);
+    weir floating add lan 192.168.2.100`);
   const used = differences(fresh, await hostSnapshot(machine)).join('\n');
   for (const name of ['weir-vxlan', 'weirsum', 'weir-clients', 'etcd', 'haproxy', '/opt/cni', '2000-40000'])
     assert.ok(used.includes(name), name);

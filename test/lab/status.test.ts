@@ -132,10 +132,10 @@ status.test.long(
     await host.run([
       'sh',
       '-ec',
-      'ip link add eth0 type veth peer eth1; ip link set eth0 up; ip link set eth1 up; ip address add 192.0.2.1/24 dev eth0',
+      'ip link add eth0 type veth peer eth1; ip link set eth0 up; ip link set eth1 up; ip address add 10.0.2.1/24 dev eth0',
     ]);
     const init = (): Promise<string> =>
-      callApi(host, '/v1/cluster?address=192.0.2.1', undefined, 'POST').then(() => 'created', String);
+      callApi(host, '/v1/cluster?address=10.0.2.1', undefined, 'POST').then(() => 'created', String);
     const [first, second] = (await Promise.all([init(), init()])).toSorted();
     assert.match(`${first} ${second}`, /CLUSTER_EXISTS.* created$/s);
   },

@@ -170,7 +170,7 @@ function leaveOutTheHost(lifecycle: Lifecycle): void {
 
 function environmentOf({ name, address, etcd, folder }: HostOptions): Environment {
   const flags = {
-    ...{ kvstore: 'etcd', etcd, 'node-name': name, 'node-address': address },
+    ...{ kvstore: 'etcd', etcd, 'node-name': name, 'node-address': address, 'allow-unencrypted': 'true' },
     'state-dir': join(folder, name),
     'run-dir': join(folder, `${name}-run`),
   };

@@ -109,12 +109,13 @@ function addBackup(group: Command, context: Context): void {
         query: { address, force },
       });
       await restarted(client);
-      context.io.out(createdText(created));
+      context.io.out(await createdText(client, created));
     });
 }
 
-function createdText({ token, address, isUnchanged }: api.JoinToken): string {
-  return `This host ${isUnchanged ? 'is in a cluster already' : 'is a cluster now'}, with address ${address}. ${joinText(token)}`;
+async function createdText(client: Client, { token, address, isUnchanged }: api.JoinToken): Promise<string> {
+  const encrypts = (await client.call('getEncryption')).state === 'on' ? ' and encryption' : '';
+  return `This host ${isUnchanged ? 'is in a cluster already' : 'is a cluster now'}, with address ${address}${encrypts}. ${joinText(token)}`;
 }
 
 function recoveredText({ token, address, formerHosts = [] }: api.JoinToken): string {
@@ -182,13 +183,13 @@ function addInit(group: Command, context: Context): void {
     .command('init')
     .description('create a cluster with this host, and print the command for others')
     .option(ADDRESS, ADDRESS_HELP)
-    .option('--encrypt', 'encrypt packets of containers between hosts')
+    .option('--encrypt', 'encrypt packets of containers between hosts (default: if the address is public)')
     .action(async ({ address, encrypt }: AddressOption & { encrypt?: true }, command: Command) => {
       const client = context.client(command);
       const created = await client.call('createCluster', { query: { address } });
       await restarted(client);
       if (encrypt) await encryptNewCluster(client);
-      context.io.out(createdText(created));
+      context.io.out(await createdText(client, created));
     });
 }
 

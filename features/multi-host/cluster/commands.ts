@@ -34,6 +34,7 @@ import {
   TEMPORARY,
 } from '../../../cluster/index.ts';
 import { addressOfNode, PENDING_KEY } from '../../../network/index.ts';
+import { admitToEncryption } from '../encryption/admission.ts';
 import { requireCluster } from './cluster-view.ts';
 import { evictHost, removeMember } from './evict-host.ts';
 import { chooseAdvertisedAddress } from './advertised-address.ts';
@@ -106,7 +107,9 @@ export class ClusterCommands {
       const copy = await this.#readBackupEntries().catch(() => []);
       const { entries, formerHosts } = await collectRemains(this.#parts, copy);
       return {
-        ...(await managed.replace(() => this.#create({ cluster, entries }, advertised))),
+        ...(await managed.replace(() =>
+          this.#create({ cluster, entries }, advertised, { isRecovery: true }),
+        )),
         formerHosts,
       };
     });
@@ -119,6 +122,7 @@ export class ClusterCommands {
   async #create(
     { cluster, entries }: Omit<api.ClusterBackup, 'version'>,
     advertised: AdvertisedAddress,
+    { isRecovery = false } = {},
   ): Promise<api.JoinToken> {
     const { managed, config, policy, store: local } = this.#parts;
     const authority = await managed.init(cluster, advertised, config.nodeName);
@@ -128,6 +132,8 @@ export class ClusterCommands {
       await prepare(this.#parts, { local, shared: store });
       await keepAuthority(store, authority);
       for (const { key, value } of entries) await store.put(key, value);
+      // A recovered cluster is not a new one, and keeps its setting.
+      if (!isRecovery) await admitToEncryption(store, { config, address: membership.address });
       await policy.initialize(store);
       for (const data of this.#parts.membershipHooks.data) await data.share(local, store);
       const token = await createToken(store, membership, [membership.address]);

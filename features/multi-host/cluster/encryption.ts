@@ -25,9 +25,10 @@ import {
   usableMtu,
 } from '../../../network/datapath/index.ts';
 import type { Endpoints, Networks, Runtime } from '../../../network/endpoint/index.ts';
-import { missingJoinedAddress } from '../../../network/index.ts';
+import { addressOfNode, missingJoinedAddress } from '../../../network/index.ts';
 import type { NetworkConfig } from '../../../network/settings.ts';
 import { rulesNeedingEncryption } from '../../../policy/index.ts';
+import { CONSENT, findPublic } from '../encryption/admission.ts';
 import type { Encryption } from '../encryption/encryption.ts';
 import type { Command as EncryptionCommand, Setting as EncryptionSetting } from '../encryption/setting.ts';
 import type { ClusterHosts } from '../hosts.ts';
@@ -64,7 +65,9 @@ export function openEncryptionReports(parts: Sources): Subsystem {
   questions.handle(QUESTION, () => canEncrypt(encryption));
   const status = {
     encryption: () =>
-      authenticationWarning(parts) ?? encryptionStatus(encryptionView(parts), hasOtherCause(parts)),
+      authenticationWarning(parts) ??
+      exposureStatus(parts) ??
+      encryptionStatus(encryptionView(parts), hasOtherCause(parts)),
   };
   return { status, ...backgroundTasks(parts.supervisor, [containerMtuTask(parts)]) };
 }
@@ -191,6 +194,21 @@ function authenticationWarning({ encryption, datapath, hosts }: Sources): api.Co
     state: 'warning',
     message: `off, so peers on other hosts are denied where authentication is required (${shown}): run \`weir cluster encryption on\``,
   };
+}
+
+/** Returns the line of `weir status` while hosts talk in the clear, and one of them has a public address. */
+export function exposureStatus(parts: Sources): api.Component | undefined {
+  const { encryption, hosts, config } = parts;
+  if (encryption?.setting.current?.phase !== 'off' || !hosts?.peers.size) return undefined;
+  const exposed = findPublic([
+    addressOfNode(parts),
+    ...Array.from(hosts.peers.values(), ({ address }) => address),
+  ]);
+  if (exposed === undefined) return undefined;
+  const message = `off, although ${exposed} is a public address, so others can read and forge packets of containers`;
+  return config.allowUnencrypted === 'true'
+    ? { state: 'ok', message: `${message} (allow-unencrypted)` }
+    : { state: 'warning', message: `${message}: run \`weir cluster encryption on\`, or ${CONSENT}` };
 }
 
 /** Whether another line of the status explains why hosts cannot be reached. */

@@ -13,7 +13,7 @@ import { confirmMembership, joinCluster } from './join.ts';
 import type { Sources } from './sources.ts';
 
 const TOKEN = { cluster: 'shop', hosts: [], authority: 'a', secret: 's' };
-const membership = { cluster: 'shop', address: '192.0.2.2' };
+const membership = { cluster: 'shop', address: '10.0.2.2' };
 
 const authority = await createAuthority('shop');
 
@@ -63,14 +63,14 @@ function member(isConnected: boolean, isEvicted: boolean): Sources {
 }
 
 test('a repeated join succeeds, also without etcd, unless it asks for another state or the host was evicted', async () => {
-  const [request, same] = [{ token: '' }, { name: 'shop', address: '192.0.2.2', isUnchanged: true }];
+  const [request, same] = [{ token: '' }, { name: 'shop', address: '10.0.2.2', isUnchanged: true }];
   for (const isConnected of [true, false])
     assert.deepEqual(await confirmMembership(member(isConnected, false), request, TOKEN), same);
   await assert.rejects(confirmMembership(member(false, true), request, TOKEN), { code: 'JOIN_PENDING' });
-  for (const other of [{ address: '192.0.2.3' }, { temporarySeconds: 60 }])
+  for (const other of [{ address: '10.0.2.3' }, { temporarySeconds: 60 }])
     await assert.rejects(confirmMembership(member(true, false), { ...request, ...other }, TOKEN), {
       code: 'CLUSTER_EXISTS',
-      message: /at 192.0.2.2 and permanent$/,
+      message: /at 10.0.2.2 and permanent$/,
     });
 });
 
@@ -93,7 +93,7 @@ test('only a lasting token makes a join wait for a cluster that does not answer,
 test('a host stores its membership only after its checks and its data, and ends the marks of its former self', async (context) => {
   const { shared, steps, join } = newcomer(context);
   for (const prefix of [TEMPORARY, SILENT]) await shared.put(`${prefix}b`, {});
-  assert.deepEqual(await join(), { name: 'shop', address: '192.0.2.2', replacedRules: 3 });
+  assert.deepEqual(await join(), { name: 'shop', address: '10.0.2.2', replacedRules: 3 });
   assert.deepEqual(steps, ['guard', 'check data', 'share data', 'close', 'enter']);
   assert.deepEqual([await shared.list(TEMPORARY), await shared.list(SILENT)], [[], []]);
 });
@@ -184,4 +184,14 @@ test('a temporary host says so when it refuses a join with another time', async 
     confirmMembership(sources, { token: '', temporarySeconds: 90 }, TOKEN),
     /temporary for 60 s$/,
   );
+});
+
+test('a host does not join an unencrypted cluster with a public host, even by force, but may return to it', async (context) => {
+  const { shared, steps, join } = newcomer(context);
+  await shared.put('hosts/a/links', { address: '203.0.113.1' });
+  for (const lasting of [undefined, {}])
+    await assert.rejects(join({ force: true }, lasting), { code: 'CLUSTER_UNENCRYPTED' });
+  assert.ok(!steps.includes('enter'));
+  await join({ isReturn: true });
+  assert.ok(steps.includes('enter'));
 });

@@ -15,6 +15,7 @@ import {
 import { hostAndPort } from '../../../base/feature/index.ts';
 import type { Store } from '../../../base/kvstore/index.ts';
 import {
+  addressIn,
   type Admitted,
   BUSY,
   checkPaths,
@@ -31,6 +32,7 @@ import {
 } from '../../../cluster/index.ts';
 import { hasAddress, mdnsAddresses } from '../../../network/index.ts';
 import { removeStaleCopies } from '../definitions/stale-copies.ts';
+import { admitToEncryption } from '../encryption/admission.ts';
 import { chooseAdvertisedAddress } from './advertised-address.ts';
 import { keepRequest } from './returning.ts';
 import type { Sources } from './sources.ts';
@@ -45,6 +47,7 @@ const JOIN_REFUSALS = [
   'PROTECTION_LOST',
   'FLOATING_EXISTS',
   'JOIN_REFUSED',
+  'CLUSTER_UNENCRYPTED',
 ];
 
 type Request = api.JoinRequest & { isReturn?: boolean };
@@ -117,16 +120,24 @@ async function getAdmitted(parts: Sources, request: Request, token: Token): Prom
   return admitted;
 }
 
+/** Whether a failure comes from what is installed on this host, and so does not end by itself. */
+function isPermanent(error: unknown): boolean {
+  return isUnreadable(error) || (error instanceof HostError && error.code === 'NO_WIREGUARD');
+}
+
 /** Writes what an admitted host needs to the shared store. Resolves to the number of its rules that the cluster's replace. */
-async function register(parts: Sources, admitted: Admitted, isForced: boolean): Promise<number> {
+async function register(parts: Sources, admitted: Admitted, request: Request): Promise<number> {
   const { membershipHooks: hooks, log, networks, networkSpecs, policy, store: local } = parts;
-  const { urls, cluster, node, temporarySeconds: seconds } = admitted.membership;
+  const { urls, cluster, node, address, temporarySeconds: seconds } = admitted.membership;
   const store = await openStoreOf(admitted, log);
   let hasAnswered = false;
   try {
     await withRetries(() => store.probe(), JOIN_MS);
     hasAnswered = true;
-    if (!isForced) for (const guard of hooks.guards) await guard.checkJoin(store);
+    // A host that returns by itself has been admitted before.
+    if (request.isReturn !== true)
+      await admitToEncryption(store, { config: parts.config, address, members: urls.map(addressIn) });
+    if (request.force !== true) for (const guard of hooks.guards) await guard.checkJoin(store);
     for (const data of hooks.data) await data.requireJoinable(local, store);
     const id = await prepare(parts, { local, shared: store }, distantTimeout(JOIN_MS, store.roundTripMs));
     await (seconds === undefined ? store.delete(TEMPORARY + node) : store.put(TEMPORARY + node, { seconds }));
@@ -140,8 +151,7 @@ async function register(parts: Sources, admitted: Admitted, isForced: boolean): 
     await removeStaleCopies({ shared: store, networks, docker: networkSpecs, log });
     return replacedRules;
   } catch (cause) {
-    if (isUnreadable(cause) || (cause instanceof UserError && JOIN_REFUSALS.includes(cause.code)))
-      throw cause;
+    if (isPermanent(cause) || (cause instanceof UserError && JOIN_REFUSALS.includes(cause.code))) throw cause;
     throw new HostError('CLUSTER_UNREACHABLE', `the data of cluster ${cluster} does not answer`, {
       cause,
       hint: hasAnswered
@@ -155,7 +165,7 @@ async function register(parts: Sources, admitted: Admitted, isForced: boolean): 
 
 /** Whether a failure of a join may end by itself, as when a host of the cluster fails during it, or is still starting. */
 function mayPass(error: unknown): boolean {
-  return error instanceof UserError ? error.message.endsWith(BUSY) : !isUnreadable(error);
+  return error instanceof UserError ? error.message.endsWith(BUSY) : !isPermanent(error);
 }
 
 /** Joins a cluster. The agent must restart afterwards. Nobody watches a join with a lasting token, so that one is repeated. */
@@ -166,7 +176,7 @@ export async function joinCluster(
 ): Promise<api.JoinedCluster> {
   try {
     const admitted = await getAdmitted(parts, request, token);
-    const replacedRules = await register(parts, admitted, request.force === true);
+    const replacedRules = await register(parts, admitted, request);
     const mayReturn = token.lasting !== undefined && admitted.membership.temporarySeconds !== undefined;
     await keepRequest(parts.store, mayReturn ? request : undefined);
     await parts.managed.enter(admitted);

@@ -44,6 +44,7 @@ import {
 } from '../../../network/index.ts';
 import type { NetworkConfig } from '../../../network/settings.ts';
 import type { Encryption } from '../encryption/encryption.ts';
+import { isWanted } from '../encryption/setting.ts';
 import type { ClusterHosts } from '../hosts.ts';
 import { evictHost } from './evict-host.ts';
 import { requireCurrent } from './recovery.ts';
@@ -218,7 +219,7 @@ function openJoins(
       const admission = await admit(store, request, { urls, names: nodes.list().map(({ name }) => name) });
       await announceVisitors(store, [request.address, source]);
       const phase = parts.encryption?.setting.current?.phase ?? 'off';
-      return { ...admission, isEncrypted: ['starting', 'on', 'rotating'].includes(phase) };
+      return { ...admission, isEncrypted: isWanted({ phase }) };
     },
     visit: async (proof, source) => {
       const isKnown = datapath.ipcache.sources.nodes.some(({ address }) => address === source);

@@ -4,6 +4,7 @@ import { type api, KeyedLock, monotonicClock, silentLog } from '../../../base/co
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 // past the index: the commands open etcd themselves, so the test replaces the methods of its client.
 import { EtcdMembership } from '../../../base/kvstore/etcd/membership.ts';
+import { Netlink } from '../../../base/kernel/index.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
 import { createAuthority } from '../../../cluster/certificates/authority.ts';
 import { decodeToken, keyPrefix } from '../../../cluster/index.ts';
@@ -30,15 +31,15 @@ function newHost(context: TestContext, change: object = {}) {
   const managed = {
     commands: new KeyedLock(),
     ownPair: () => ({ ...authority, authority: authority.certificate }),
-    init: async (cluster: string) => {
-      Object.assign(managed, { membership: { cluster, address: '192.0.2.1', urls: URLS } });
+    init: async (cluster: string, { address }: { address: string }) => {
+      Object.assign(managed, { membership: { cluster, address, urls: URLS } });
       return authority;
     },
     leave: async () => void steps.push('leave'),
   };
   const sources = sketchOf<Sources>({
     managed,
-    config: { nodeName: 'a', nodeAddress: '192.0.2.1', clusterName: 'weir' },
+    config: { nodeName: 'a', nodeAddress: '10.0.2.1', clusterName: 'weir' },
     datapath: { hosts: { interfaceOf: () => ({ name: 'eth0' }) } },
     store: memoryStore(),
     log: silentLog,
@@ -65,6 +66,15 @@ test("a restore creates the backup's cluster, with its entries before this host'
   assert.ok((await shared.list('')).some(({ value }) => JSON.stringify(value).includes('"name":"a"')));
 });
 
+test('a host with a public address creates no cluster if it cannot encrypt', async (context) => {
+  context.mock.method(Netlink, 'open', () => assert.fail('netlink is not available'));
+  const { commands, stepsSoFar } = newHost(context, {
+    config: { nodeName: 'a', nodeAddress: '203.0.113.1' },
+  });
+  await assert.rejects(commands.init({ backup: BACKUP }), { code: 'NO_WIREGUARD' });
+  assert.deepEqual(stepsSoFar(), ['leave', 'close']);
+});
+
 test('a restore that would lock the user out needs force, and a new cluster does not', async (context) => {
   const { commands, world, stepsSoFar } = newHost(context);
   world.refusal = 'it would end SSH';
@@ -82,13 +92,13 @@ test('a restore that fails leaves no cluster behind', async (context) => {
 });
 
 test('a host in a cluster refuses a restore, and an init with another name or address', async (context) => {
-  const membership = { cluster: 'weir', address: '192.0.2.1' };
+  const membership = { cluster: 'weir', address: '10.0.2.1' };
   const { commands } = newHost(context, {
     cluster: { name: 'weir' },
     managed: { commands: new KeyedLock(), membership },
   });
   await assert.rejects(commands.init({ backup: BACKUP }), { code: 'CLUSTER_EXISTS', hint: /--replace-all/ });
-  await assert.rejects(commands.init({ address: '192.0.2.2' }), {
+  await assert.rejects(commands.init({ address: '10.0.2.2' }), {
     code: 'CLUSTER_EXISTS',
     hint: /^leave it/,
   });
@@ -118,24 +128,24 @@ test('a host without a managed cluster cannot recover one', async (context) => {
 });
 
 test('a repeated init changes nothing, and its token names the hosts that stay; only a rotation ends earlier tokens', async (context) => {
-  const [created, urls] = [newHost(context), ['https://192.0.2.2:2379']];
+  const [created, urls] = [newHost(context), ['https://10.0.2.2:2379']];
   await created.commands.init({});
   const store = created.shared;
   const nodes = [
-    { address: '192.0.2.3' },
-    { address: '192.0.2.4', isTemporary: true as const },
+    { address: '10.0.2.3' },
+    { address: '10.0.2.4', isTemporary: true as const },
     { address: '' },
   ];
   const commands = new ClusterCommands(
     sketchOf<Sources>({
       config: { clusterName: 'weir' },
-      managed: { commands: new KeyedLock(), membership: { cluster: 'weir', address: '192.0.2.1' } },
+      managed: { commands: new KeyedLock(), membership: { cluster: 'weir', address: '10.0.2.1' } },
       cluster: { store, urls, nodes: { list: () => nodes } },
     }),
   );
   const { token, isUnchanged } = await commands.init({});
   const { hosts, secret } = decodeToken(token);
-  assert.deepEqual([isUnchanged, hosts], [true, ['192.0.2.1:2481', '192.0.2.2:2481', '192.0.2.3:2481']]);
+  assert.deepEqual([isUnchanged, hosts], [true, ['10.0.2.1:2481', '10.0.2.2:2481', '10.0.2.3:2481']]);
   await commands.token({ rotate: false });
   await requireToken(store, secret);
   await commands.token({ rotate: true });

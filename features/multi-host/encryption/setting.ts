@@ -44,6 +44,11 @@ export function encryptionMode({ phase }: Setting): EncryptionState['mode'] {
   return PHASES[phase].mode;
 }
 
+/** Whether the last command has turned encryption on. */
+export function isWanted({ phase }: Pick<Setting, 'phase'>): boolean {
+  return ['starting', 'on', 'rotating'].includes(phase);
+}
+
 export function isSetting(value: unknown): value is Setting {
   const { phase = '', step, generations } = (value ?? {}) as Partial<Setting>;
   return (
@@ -68,11 +73,10 @@ export function advanced({ phase, step, generations }: Setting): Setting | undef
  * `weir cluster encryption on`, and wait until it has finished.
  */
 export function commanded({ phase, step, generations }: Setting, command: Command): Setting | undefined {
-  const isWanted = ['starting', 'on', 'rotating'].includes(phase);
   const next = { step: step + 1, generations };
-  if (command === 'off') return isWanted ? { ...next, phase: 'accepting' } : undefined;
+  if (command === 'off') return isWanted({ phase }) ? { ...next, phase: 'accepting' } : undefined;
   if (command === 'on')
-    return isWanted
+    return isWanted({ phase })
       ? undefined
       : { ...next, phase: 'starting', ...(phase === 'off' && { generations: [1] }) };
   if (phase === 'rotating') return undefined;

@@ -11,7 +11,7 @@ import type { Entry, Store, Watch } from '../../../base/kvstore/index.ts';
 import { advanced, commanded, isSetting, encryptionMode, OFF } from './setting.ts';
 import type { Command, Setting } from './setting.ts';
 
-const KEY = 'encryption/setting';
+export const KEY = 'encryption/setting';
 const COPY = `cluster/${KEY}`;
 /** Time after which a host starts without the shared store. */
 const RESTORE_MS = 1_000;
@@ -30,6 +30,12 @@ export class SharedSetting {
   constructor({ shared, local }: { shared: Store; local: Store }) {
     this.#shared = shared;
     this.#local = local;
+  }
+
+  /** Whether this host has never run in the cluster. */
+  async isNewHost(): Promise<boolean> {
+    const { length } = await this.#local.list(`cluster/${HOSTS}`);
+    return length === 0 && (await this.#local.get(COPY)) === undefined;
   }
 
   /** Sets `current` from the local copy. A new host reads the shared store instead, for at most a second. */
