@@ -26,7 +26,9 @@ export interface Newcomer {
 
 /** Returns the first address to which packets may cross the internet. That includes those of 6to4. */
 export function findPublic(addresses: readonly (string | undefined)[]): string | undefined {
-  return addresses.find((each = '') => isIP(each) !== 0 && (isPublicAddress(each) || each.startsWith('2002:')));
+  return addresses.find(
+    (each = '') => isIP(each) !== 0 && (isPublicAddress(each) || each.startsWith('2002:')),
+  );
 }
 
 /**
