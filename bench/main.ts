@@ -10,6 +10,7 @@ import { blockImport } from './block-import.ts';
 import { blockXdp } from './block-xdp.ts';
 import { bridgesOn, bridgesStart, bridgesTraffic } from './bridges.ts';
 import { cniAdd } from './cni-add.ts';
+import { commands } from './commands/commands.ts';
 import { connectRate } from './connect-rate.ts';
 import { clusterJoins } from './cluster-joins.ts';
 import { convergence } from './convergence.ts';
@@ -30,11 +31,8 @@ import { floating } from './floating.ts';
 import { evidence } from './evidence.ts';
 import { flows } from './flows.ts';
 import { clusterFootprint, footprint } from './footprint.ts';
-import { page } from './page.ts';
 import { protectNames } from './protect-names.ts';
-import { protectPlan, protectTrial } from './protect-trial.ts';
-import { protect } from './protect.ts';
-import { history } from './history.ts';
+import { protectTrial } from './protect-trial.ts';
 import { hostStack } from './host-stack.ts';
 import { clusterIp } from './kubernetes/cluster-ip.ts';
 import { kubernetesMemory } from './kubernetes/memory.ts';
@@ -63,7 +61,6 @@ import { serviceCount } from './service-count.ts';
 import { blockStalls, clusterStalls, historyStalls, joinStalls, policyStalls, setStalls } from './stalls.ts';
 import { Testbed } from './testbed.ts';
 import { stream } from './stream.ts';
-import { ui } from './ui.ts';
 
 const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'docker-run': { run: dockerRun, rounds: 15 },
@@ -83,8 +80,6 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'bridges-start': { run: bridgesStart, rounds: 100 },
   'bridges-on': { run: bridgesOn, rounds: 3 },
   flows: { run: flows, rounds: 5 },
-  protect: { run: protect, rounds: 5 },
-  history: { run: history, rounds: 5 },
   // This runs before all benchmarks with services. Those outlast their containers, and make the resolver answer lookups.
   'dns-lookups': { run: dnsLookups, rounds: 15 },
   'published-port': { run: publishedPort, rounds: 9 },
@@ -106,7 +101,6 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'dns-addresses': { run: dnsAddresses, rounds: 9 },
   'dns-siblings': { run: dnsSiblings, rounds: 31 },
   'protect-names': { run: protectNames, rounds: 5 },
-  'protect-plan': { run: protectPlan, rounds: 5 },
   'protect-trial': { run: protectTrial, rounds: 15 },
   evidence: { run: evidence, rounds: 15 },
   requests: { run: requests, rounds: 15 },
@@ -116,8 +110,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'server-name': { run: serverName, rounds: 15 },
   handshakes: { run: handshakes, rounds: 7 },
   sandbox: { run: sandbox, rounds: 7 },
-  ui: { run: ui, rounds: 5 },
-  page: { run: page, rounds: 5 },
+  commands: { run: commands, rounds: 3 },
   'block-domains': { run: blockDomains, rounds: 11 },
   'block-import': { run: blockImport, rounds: 7 },
   'stalls-set': { run: setStalls, rounds: 3 },
@@ -153,8 +146,7 @@ const IPV4_ONLY = new Set([
   'block-import',
   'block-xdp',
   'cni-add',
-  'ui',
-  'page',
+  'commands',
   ...['dockerd-restart', 'plugin-calls', 'published-port', 'service', 'service-count', 'between-hosts'],
   ...[
     'cluster-joins',
@@ -180,10 +172,7 @@ const IPV4_ONLY = new Set([
   'host-stack',
   'edge-firewall',
   'floating',
-  'history',
-  'protect',
   'protect-names',
-  'protect-plan',
   'protect-trial',
   'evidence',
 ]);

@@ -1,44 +1,9 @@
-/** Measures what a trial costs, compared with enforcing the same rules, and how the time of a plan grows with the history. */
-import { withHistory } from './history.ts';
+/** Measures what a trial costs, compared with enforcing the same rules. */
 import { compare, pairedClosely } from './paired.ts';
-import type { FigureRow, Report } from './report.ts';
-import { ratios, spread } from './spread.ts';
+import type { Report } from './report.ts';
 import { NETWORKS, SHORT_MS, type Testbed } from './testbed.ts';
 
 const [CPU, PORT] = ['1', '7000'];
-/** Each edge has an entry at both ends. */
-const EDGES = 2_500;
-
-function planTimes(testbed: Testbed, edges: number, rounds: number): Promise<number[]> {
-  return withHistory(testbed, edges, async () => {
-    const times: number[] = [];
-    for (let round = 0; round < rounds; round++) {
-      const start = performance.now();
-      const plan = await testbed.host.weir('protect', '--all', '--enforce', '--dry-run');
-      times.push(performance.now() - start);
-      if (plan.split('\n').length < 2 * edges) throw new Error('the plan lacks entries');
-    }
-    return times;
-  });
-}
-
-export async function protectPlan(testbed: Testbed, rounds: number): Promise<Report> {
-  const [small, large] = [
-    await planTimes(testbed, EDGES, rounds),
-    await planTimes(testbed, 10 * EDGES, rounds),
-  ];
-  const figures: FigureRow[] = [
-    { what: 'a plan of 5,000 entries', unit: 'ms', bar: { atMost: 2_000 }, rounds, value: spread(small) },
-    {
-      what: 'ten times the history',
-      unit: '×',
-      bar: { atMost: 12 },
-      rounds,
-      value: spread(ratios(large, small)),
-    },
-  ];
-  return { title: 'The plan of weir protect', figures };
-}
 
 export async function protectTrial(testbed: Testbed, rounds: number): Promise<Report> {
   const { host } = testbed;

@@ -32,6 +32,9 @@ export interface Report {
   sides?: [base: string, value: string];
   ratios?: RatioRow[];
   figures?: FigureRow[];
+  /** A table with other columns. Its first row is the head, and a row that ends with NO has missed its target. */
+  table?: string[][];
+  notes?: string[];
 }
 
 export function isMet(median: number, bar: Bar | undefined): boolean {
@@ -45,8 +48,9 @@ function verdict({ ratio: { low, high }, bar }: RatioRow): 'yes' | 'undecided' |
   return isMet(low, bar) ? 'yes' : 'NO';
 }
 
-export function missed({ ratios = [], figures = [] }: Report): string[] {
+export function missed({ ratios = [], figures = [], table = [] }: Report): string[] {
   return [
+    ...table.filter((row) => row.at(-1) === 'NO').map(([what = '']) => ({ what })),
     ...ratios.filter((row) => verdict(row) === 'NO'),
     ...figures.filter(({ value, bar }) => !isMet(value.median, bar)),
   ].map(({ what }) => what);
@@ -54,7 +58,7 @@ export function missed({ ratios = [], figures = [] }: Report): string[] {
 
 export function formatReport(report: Report): string {
   const [base, value] = report.sides ?? ['bridge', 'weir'];
-  const tables: string[][][] = [];
+  const tables = report.table === undefined ? [] : [report.table];
   if (report.ratios !== undefined) {
     const head = ['what', base, value, `${value} / ${base}`, `${base} / ${base}`, 'rounds', 'bar', 'met'];
     tables.push([head, ...report.ratios.map(ratioCells)]);
@@ -65,7 +69,7 @@ export function formatReport(report: Report): string {
       ...report.figures.map(figureCells),
     ]);
   }
-  return `## ${report.title}\n\n${tables.map(formatTable).join('\n')}`;
+  return `## ${report.title}\n\n${[...tables.map(formatTable), ...(report.notes ?? [])].join('\n')}`;
 }
 
 function ratioCells(row: RatioRow): string[] {

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { inNetworkNamespace, readCounters } from '../base/kernel/index.ts';
 import { callApi, type LabHost } from '../test/index.ts';
 import { scattered, writeList } from './block-import.ts';
-import { QUERIES, queryMonth, withHistory } from './history.ts';
+import { installHistory } from './history.ts';
 import { withLargeCluster } from './large-cluster.ts';
 import { withSimulatedCluster } from './mesh-scale.ts';
 import type { FigureRow, Report } from './report.ts';
@@ -163,11 +163,21 @@ export async function policyStalls(testbed: Testbed, rounds: number): Promise<Re
 
 export async function historyStalls(testbed: Testbed, rounds: number): Promise<Report> {
   const [{ host }, stalls] = [testbed, new Stalls()];
-  await withHistory(testbed, EDGES, async () => {
-    for (let round = 0; round < rounds; round++)
-      for (const [what, path] of Object.entries(QUERIES))
-        await stalls.measure(what, host, () => queryMonth(host, path));
+  const service = (number: number): string => `project-${Math.floor(number / 20)}/service-${number}`;
+  const edges = Array.from({ length: EDGES }, (_, at) => {
+    const client = Math.floor(at / 10);
+    return { client: service(client), server: service(client + 1 + (at % 10)), port: 8_000 + (at % 7) };
   });
+  await installHistory(testbed, () => edges);
+  const curl = ['curl', '-sfo', '/dev/null', '--unix-socket', '/run/weir/weir.sock'];
+  for (let round = 0; round < rounds; round++)
+    for (const [what, path] of Object.entries({ map: 'history', suggestion: 'policy/suggestions' }))
+      await stalls.measure(what, host, () =>
+        host.run([...curl, `http://weir/v1/${path}?seconds=${30 * 86_400}`]),
+      );
+  await host.killAgent();
+  await host.run(['rm', '-r', '/var/lib/weir/history']);
+  await testbed.restartAgent();
   return stalls.report('30 days of 50,000 edges');
 }
 

@@ -1,6 +1,6 @@
 /** Private Docker hosts for benchmarks. */
-export { callApi, setPolicy } from './lab/api.ts';
-export { visit, type Visit, visitPermanent } from './lab/browser.ts';
+export { agentSocketOf, callApi, setPolicy } from './lab/api.ts';
+export { visit, type Visit } from './lab/browser.ts';
 export { ClusterLab } from './lab/cluster-lab.ts';
 export { compile } from './lab/compile.ts';
 export { FLOATING, onlyHolder, startFloatingSite } from './lab/floating-lab.ts';
@@ -24,3 +24,8 @@ export { kubeProxyCommand, POD_IMAGE } from './lab/kube-node.ts';
 export { LabKubernetes } from './lab/kube.ts';
 export { allAdmitted, turnBridges } from './lab/bridge-lab.ts';
 export { Fleet } from './lab/fleet.ts';
+export { DEPLOYS } from './lab/real-apps/deploys.ts';
+export { INFRASTRUCTURE } from './lab/real-apps/infrastructure.ts';
+export { TRANSFERS } from './lab/real-apps/transfers.ts';
+export { WEB } from './lab/real-apps/web.ts';
+export type { Workload } from './lab/real-apps/workload.ts';
