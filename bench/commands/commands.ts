@@ -10,7 +10,7 @@ import { median, ratios } from '../spread.ts';
 import type { Testbed } from '../testbed.ts';
 import { commandCost, type Cost, viewCost } from './cost.ts';
 import { LINES, UNTIMED, VIEWS } from './lines.ts';
-import { type Server, startServer } from './server.ts';
+import { makeTraffic, type Server, startServer } from './server.ts';
 
 const FACTOR = 10;
 /** The costs of each round on the usual and on the large server, by command or view. */
@@ -41,6 +41,8 @@ export async function measure(
   const browsers = [];
   for (const { testbed } of servers) browsers.push(resources.use(await visit(agentSocketOf(testbed.host))));
   for (let round = 0; round < rounds; round++) {
+    // A connection and a flow are kept only for a while.
+    for (const server of servers) await makeTraffic(server, 0);
     const fill = await Promise.all(servers.map(placeholdersOf));
     for (const what of [...Object.keys(views), ...lines]) {
       const row = costs.getOrInsert(what, [[], []]);

@@ -25,7 +25,7 @@ function cpuAtRest(pid: number): Promise<number> {
     return after - before < REST_MS / 10 && after;
   };
   // A helper process can end while it is read.
-  return until<number>('the agent rests', () => rest().catch(() => false));
+  return until('the agent rests', () => rest().catch(() => undefined));
 }
 
 async function withAgent({ agentPid }: Testbed, work: () => Promise<ClientCost>): Promise<Cost> {

@@ -5,9 +5,9 @@
 import { hash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { allAdmitted, Lan, lookUp, Mirror, serveNames, visitNames } from '../../test/index.ts';
+import { allAdmitted, Lan, lookUp, Mirror, placeOf, serveNames, visitNames } from '../../test/index.ts';
 import { installHistory } from '../history.ts';
-import { Testbed } from '../testbed.ts';
+import { IMAGE, Testbed } from '../testbed.ts';
 import { type Container, planContainers, SERVICE_PORT, SITE_PORT, sitesIn } from './stacks.ts';
 
 const [HOST, ROUTER] = ['192.168.83.1', '192.168.83.2'];
@@ -21,32 +21,44 @@ export interface Server {
 const addressOf = (name: string): string => `11.${hash('sha256', name, 'buffer').subarray(0, 3).join('.')}`;
 
 async function startContainers(
-  { testbed, containers }: Server,
+  { testbed: { host }, containers }: Server,
   resources: AsyncDisposableStack,
 ): Promise<void> {
   const projects = [...new Set(containers.map(({ project }) => project))];
   for (const [at, project] of projects.entries()) {
     const flags = at % 4 === 0 ? ['-d', 'weir', '--ipam-driver', 'weir'] : ['--subnet', `172.28.${at}.0/24`];
-    await testbed.host.docker('network', 'create', ...flags, `${project}_default`);
+    await host.docker('network', 'create', ...flags, `${project}_default`);
   }
   for (const [at, { name, project, service, isPublished }] of containers.entries()) {
-    const labels = Object.entries({ project, service }).map((pair) => `com.docker.compose.${pair.join('=')}`);
+    const labels = Object.entries({ project, service }).map(
+      (pair) => `-lcom.docker.compose.${pair.join('=')}`,
+    );
     const published = isPublished ? ['-p', `${20_000 + at}:${SERVICE_PORT}`] : [];
-    testbed.flags = ['--dns', ROUTER, '--network-alias', service, ...published];
-    await testbed.start(name, `${project}_default`, ['sleep', '1d'], labels);
-    resources.use(new Mirror({ pid: Number(testbed.pidOf(name)) }, SERVICE_PORT, ['0.0.0.0']));
+    const network = [
+      '--network',
+      `${project}_default`,
+      '--network-alias',
+      service,
+      '--dns',
+      ROUTER,
+      ...published,
+    ];
+    await host.docker('run', '-d', '--name', name, ...labels, ...network, IMAGE, 'sleep', '1d');
+    resources.use(new Mirror(await placeOf(host, name), SERVICE_PORT, ['0.0.0.0']));
   }
 }
 
-/** Makes the connections and denials of each container. The agent keeps flows only until it restarts. */
-export async function makeTraffic({ testbed, containers }: Server, denials: number): Promise<void> {
+/** Makes the connections and denials of each container. */
+export async function makeTraffic({ testbed: { host }, containers }: Server, denials: number): Promise<void> {
+  const denied: Promise<unknown>[] = [];
   for (const { name, siblings, sites } of containers) {
-    const place = { pid: Number(testbed.pidOf(name)) };
+    const place = await placeOf(host, name);
     await visitNames(place, siblings, SERVICE_PORT);
     await visitNames(place, sites, SITE_PORT);
-    const denied = Array.from({ length: denials }, (_, at) => `${name}.denied${at}.example`);
-    await Promise.allSettled(denied.map((each) => lookUp(place, each)));
+    for (let at = 0; at < denials; at++)
+      denied.push(lookUp(place, `${name}.denied${at}.example`).catch(() => {}));
   }
+  await Promise.all(denied);
 }
 
 /** Writes the files that commands read, and gives the agent a block list, services and secrets. */

@@ -6,8 +6,8 @@ import { hash } from 'node:crypto';
 import { DEPLOYS, INFRASTRUCTURE, TRANSFERS, WEB, type Workload } from '../../test/index.ts';
 
 const CONTAINERS = 20;
-/** The most sites of a workload that one container visits. */
-const MAX_SITES = 60;
+/** The most sites that one container visits: of its workload, and from the seed. */
+const [MAX_SITES, MAX_FURTHER_SITES] = [60, 40];
 export const [SERVICE_PORT, SITE_PORT] = [8080, 443];
 
 export interface Container {
@@ -23,13 +23,10 @@ export interface Container {
 /** Returns a number from 0 to 1 that depends only on the keys. */
 const chance = (...keys: unknown[]): number => hash('sha256', keys.join(), 'buffer').readUInt32BE() / 2 ** 32;
 
-/** Returns a few names for most keys, and up to 40 for some. */
-function someSites(domain: string, ...keys: unknown[]): string[] {
-  const count = Math.floor(40 * chance(...keys) ** 4);
-  return Array.from(
-    { length: count },
-    (_, at) => `www.${hash('sha256', [...keys, at].join()).slice(0, 8)}${domain}`,
-  );
+/** Returns up to `most` names, and far fewer for most keys. */
+function someSites(most: number, copy: unknown, ...keys: unknown[]): string[] {
+  const nameOf = (at: number): string => hash('sha256', [...keys, at].join()).slice(0, 8);
+  return Array.from({ length: most * chance(...keys) ** 4 }, (_, at) => `www.${nameOf(at)}-${copy}.example`);
 }
 
 function containersOf(
@@ -48,7 +45,7 @@ function containersOf(
     sites: [
       'updates.vendor.example',
       ...(at === 0 ? own : []),
-      ...someSites(`-${copy}.example`, seed, name, service),
+      ...someSites(MAX_FURTHER_SITES, copy, seed, name, service),
     ],
   }));
 }
@@ -67,5 +64,5 @@ export function planContainers(seed: string, copies: number): Container[] {
 export function sitesIn(period: number, seed: string, { project, service, sites }: Container): string[] {
   const [, workload, copy] = /^(.*)(\d)$/.exec(project)!;
   const usual = sites.filter((_, at) => chance(seed, workload, service, at, period) < 0.8);
-  return [...usual, ...someSites(`-${copy}.example`, seed, workload, service, period)];
+  return [...usual, ...someSites(sites.length, copy, seed, workload, service, period)];
 }
