@@ -12,6 +12,7 @@ import {
   type CompiledPolicy,
   decide,
   type Direction,
+  filterContent,
   findBridgePath,
   hasPolicy,
   openGroups,
@@ -46,24 +47,23 @@ export class EntryIndex {
     }
   }
 
-  /** Whether an identity has L7 rules, such as those on HTTP requests, in a direction. */
-  hasRequestRules({ id }: Peer, direction: Direction): boolean {
-    return this.#requests.has(`${id} ${direction} ${PEER_ANY}`);
+  /** Whether a source has egress entries for exactly this destination. */
+  names(source: Peer, destination: Peer): boolean {
+    return this.#entries.has(`${source.id} egress ${destination.id}`);
   }
 
-  /** Returns the keys whose entries differ in ports or verdicts. The rule numbers are ignored. */
-  difference(other: EntryIndex): Set<string> {
-    const keys = [...new Set([...this.#entries.keys(), ...other.#entries.keys()])];
-    return new Set(keys.filter((key) => this.#fingerprint(key) !== other.#fingerprint(key)));
-  }
-
-  #fingerprint(key: string): string {
-    const entries = this.#entries.get(key) ?? [];
-    const texts = entries.map(
-      (entry) =>
-        `${entry.protocol} ${entry.port} ${entry.portBits} ${entry.verdict} ${entry.only ?? ''} ${entry.authentication ?? ''}`,
+  /** Returns where the entries differ in ports or verdicts. The rule numbers are ignored. */
+  difference(other: EntryIndex): MayDiffer {
+    return findDifference(this.#entries, other.#entries, (entry) =>
+      [entry.protocol, entry.port, entry.portBits, entry.verdict, entry.only, entry.authentication].join(' '),
     );
-    return texts.toSorted().join();
+  }
+
+  /** The same for the L7 rules, such as those on HTTP requests. */
+  requestDifference(other: EntryIndex): MayDiffer {
+    return findDifference(this.#requests, other.#requests, ({ port, portBits, near, far }) =>
+      [port, portBits, near && filterContent(near), far && filterContent(far)].join(' '),
+    );
   }
 
   /** Returns the egress entries of the source and the ingress entries of the destination. */
@@ -88,7 +88,6 @@ export class EntryIndex {
       peer,
       sameNetwork,
       bridged,
-      keys,
       entries,
       requests,
       rules: this.#policy.rules,
@@ -115,6 +114,30 @@ export class EntryIndex {
   }
 }
 
+/** Returns false for a pair of peers to which the same entries apply under both policies. */
+export type MayDiffer = (source: Peer, destination: Peer) => boolean;
+
+/** The result is called for every pair of peers, so it builds no keys and looks up no networks. */
+function findDifference<Entry>(
+  before: ReadonlyMap<string, Entry[]>,
+  after: ReadonlyMap<string, Entry[]>,
+  textOf: (entry: Entry) => string,
+): MayDiffer {
+  const fingerprint = (entries: Entry[] = []): string => entries.map(textOf).toSorted().join();
+  const changed = { ingress: new Map<number, Set<number>>(), egress: new Map<number, Set<number>>() };
+  for (const key of new Set([...before.keys(), ...after.keys()])) {
+    if (fingerprint(before.get(key)) === fingerprint(after.get(key))) continue;
+    const [subject, direction, peer] = key.split(' ');
+    changed[direction as Direction].getOrInsert(Number(subject), new Set()).add(Number(peer));
+  }
+  const concerns = (peers: Set<number> | undefined, peer: Peer): boolean =>
+    peers !== undefined &&
+    [peer.id, classifyPeer(peer, true), PEER_ANY, PEER_OPEN, PEER_HIDDEN].some((id) => peers.has(id));
+  return (source, destination) =>
+    concerns(changed.egress.get(source.id), destination) ||
+    concerns(changed.ingress.get(destination.id), source);
+}
+
 /** The policy entries that apply to one direction between two peers. */
 export interface SideEntries {
   direction: Direction;
@@ -122,8 +145,6 @@ export interface SideEntries {
   peer: Peer;
   sameNetwork: boolean;
   bridged: boolean;
-  /** Keys of the entries in the index. */
-  keys: string[];
   entries: PolicyEntry[];
   requests: RequestEntry[];
   rules: CompiledPolicy['rules'];

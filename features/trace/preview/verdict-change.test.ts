@@ -7,6 +7,7 @@ import { compile, parsePolicy, type Peer, type Rule } from '../../../policy/inde
 import { contextOf, Identities } from '../../../policy/resolve/identities.test-support.ts';
 import { model, type ModelContext, type ModelPeer } from '../../../policy/resolve/model.test-support.ts';
 import * as random from '../../../policy/resolve/random-policy.test-support.ts';
+import { EntryIndex } from './entry-index.ts';
 import { PolicyComparison, type VerdictChange } from './verdict-change.ts';
 
 interface Connection {
@@ -167,4 +168,31 @@ test('reports external addresses by the CIDRs of both policies', () => {
     '[{endpointSelector: {matchLabels: {id: web}}, egressDeny: [{toCIDR: [192.0.2.0/24]}], enableDefaultDeny: {egress: false}}]';
   assert.deepEqual(changesOf('[]', text, [WEB, WORLD]), ['256 > 16777217 0/0-65535 denied']);
   assert.deepEqual(changesOf(text, '[]', [WEB, WORLD]), ['256 > 16777217 0/0-65535 allowed']);
+});
+
+test('compares only the pairs whose entries differ, however many containers and names have rules', (context) => {
+  const ids = Array.from({ length: 20 }, (_, at) => at);
+  const peers = ids.map((at) => ({ id: 256 + at, labels: [`container:id=c${at}`, 'weir:network=front'] }));
+  const rules = (path: string, further = ''): Rule[] =>
+    ids.flatMap((at) => {
+      const toPorts = `[{ports: [{port: 80, protocol: TCP}], rules: {http: [{path: ${at === 0 ? path : '/'}}]}}]`;
+      const egress = `[{toFQDNs: [{matchName: site${at}.example}], toPorts: ${toPorts}}]`;
+      return parsePolicy(
+        `[{endpointSelector: {matchLabels: {id: c${at}}}, egress: ${egress}${further}}]`,
+        'test',
+      );
+    });
+  const comparison = new PolicyComparison(
+    { before: rules('/old'), after: rules('/new', ', egressDeny: [{toCIDR: [192.0.2.0/24]}]') },
+    { peers, context: contextOf({ mode: 'default' }) },
+  );
+  const { mock } = context.mock.method(EntryIndex.prototype, 'sidesOf');
+  assert.deepEqual([...comparison.changes()].flat(), []);
+  assert.deepEqual(
+    [...comparison.requestChanges()]
+      .flat()
+      .map(({ source, destination, change }) => [source.id, destination.labels, change]),
+    [[256, ['fqdn:site0.example'], 'changed']],
+  );
+  assert.ok(mock.callCount() <= 4 * peers.length, `${mock.callCount()} pairs were compared`);
 });

@@ -17,7 +17,6 @@ import {
   compile,
   decide,
   decideFilter,
-  type Direction,
   exampleName,
   filterContent,
   isOtherMachine,
@@ -30,7 +29,7 @@ import {
   withCidrs,
   selectorsAt,
 } from '../../../policy/index.ts';
-import { EntryIndex, type Flow, isAllowed, type SideEntries } from './entry-index.ts';
+import { EntryIndex, type Flow, isAllowed, type MayDiffer, type SideEntries } from './entry-index.ts';
 import { isAdjacent, type Port, type PortRange, splitPorts } from './port-ranges.ts';
 
 /** A port range for which two policies have different verdicts on new connections between two peers. */
@@ -76,10 +75,6 @@ export class PolicyComparison {
   readonly #published: ReadonlyMap<number, readonly Port[]>;
   readonly #before: EntryIndex;
   readonly #after: EntryIndex;
-  /** Keys of the entry index whose entries differ. */
-  readonly #changedKeys: ReadonlySet<string>;
-  /** "<subject> <direction>" of these keys. The subject is the identity whose policy has the entry. */
-  readonly #changedSubjects: ReadonlySet<string>;
 
   constructor(policies: { before: readonly Rule[]; after: readonly Rule[] }, host: ComparedHost) {
     const [cluster, site] = [host.context.cluster?.(), host.context.site?.()];
@@ -102,40 +97,40 @@ export class PolicyComparison {
     // Each policy also gets the CIDRs of the other one, so that both have entries for the same peers.
     this.#before = new EntryIndex(withCidrs(before, after.cidrs), all, host.context);
     this.#after = new EntryIndex(withCidrs(after, before.cidrs), all, host.context);
-    this.#changedKeys = this.#before.difference(this.#after);
-    this.#changedSubjects = new Set([...this.#changedKeys].map((key) => key.slice(0, key.lastIndexOf(' '))));
   }
 
   /**
    * Yields the changes, one source at a time, so that the caller can pause in between. A change for a CIDR does not
    * apply to the longer prefixes inside it, which have changes of their own.
    */
-  *changes(): Generator<VerdictChange[], void> {
-    for (const source of this.#peers.filter(({ named }) => named === undefined)) {
-      yield this.#peers.flatMap((destination) => this.#compare(source, destination));
-    }
-    yield* this.#acrossClusters((source, destination) => this.#compare(source, destination));
+  changes(): Generator<VerdictChange[], void> {
+    return this.#comparePairs(this.#before.difference(this.#after), comparePorts);
   }
 
   /** Yields the changes of rules on requests, as `changes` does. */
-  *requestChanges(): Generator<RequestChange[], void> {
-    const hasRules = (peer: Peer, direction: Direction): boolean =>
-      [this.#before, this.#after].some((index) => index.hasRequestRules(peer, direction));
-    const servers = this.#peers.filter((peer) => hasRules(peer, 'ingress'));
-    for (const source of this.#peers.filter(({ named }) => named === undefined)) {
-      const destinations = hasRules(source, 'egress') ? this.#peers : servers;
-      if (destinations.length > 0) yield destinations.flatMap((each) => this.#compareRequests(source, each));
-    }
-    yield* this.#acrossClusters((source, destination) =>
-      hasRules(source, 'egress') || hasRules(destination, 'ingress')
-        ? this.#compareRequests(source, destination)
-        : [],
-    );
+  requestChanges(): Generator<RequestChange[], void> {
+    return this.#comparePairs(this.#before.requestDifference(this.#after), compareRequestPorts);
   }
 
-  *#acrossClusters<Change>(
-    compare: (source: Peer, destination: Peer) => Change[],
-  ): Generator<Change[], void> {
+  *#comparePairs<Change>(
+    mayDiffer: MayDiffer,
+    compareSides: (before: SideEntries[], after: SideEntries[], published: readonly Port[]) => Change[],
+  ): Generator<(Change & Record<'source' | 'destination', Peer>)[], void> {
+    const compare = (
+      source: Peer,
+      destination: Peer,
+    ): (Change & Record<'source' | 'destination', Peer>)[] => {
+      if (!mayDiffer(source, destination) || this.#isPartOfWorld(source, destination)) return [];
+      // A connection has two "sides", which must both allow it: the source's egress and the destination's ingress entries.
+      const [before, after] = [
+        this.#before.sidesOf(source, destination),
+        this.#after.sidesOf(source, destination),
+      ];
+      const published = isOtherMachine(source.id) ? (this.#published.get(destination.id) ?? []) : [];
+      return compareSides(before, after, published).map((change) => ({ source, destination, ...change }));
+    };
+    for (const source of this.#peers.filter(({ named }) => named === undefined))
+      yield this.#peers.flatMap((destination) => compare(source, destination));
     for (const own of this.#inMesh)
       yield this.#ofMesh.flatMap((other) => [...compare(own, other), ...compare(other, own)]);
   }
@@ -180,38 +175,11 @@ export class PolicyComparison {
     return range === undefined ? end : { ...end, cidr: range.cidr, range: range.id };
   }
 
-  #compare(source: Peer, destination: Peer): VerdictChange[] {
-    const subjects = [`${source.id} egress`, `${destination.id} ingress`];
-    if (!subjects.some((subject) => this.#changedSubjects.has(subject))) return [];
-    // A connection has two "sides", which must both allow it: the source's egress and the destination's ingress entries.
-    const before = this.#before.sidesOf(source, destination);
-    const after = this.#after.sidesOf(source, destination);
-    if (!before.some(({ keys }) => keys.some((key) => this.#changedKeys.has(key)))) return [];
-    if (isPartOfWorld(destination, [...before, ...after])) return [];
-    const published = this.#publishedFor(source, destination);
-    return comparePorts(before, after, published).map((change) => ({ source, destination, ...change }));
+  /** Whether the destination is a DNS name for which the source has no rules. Its addresses are part of the world then. */
+  #isPartOfWorld(source: Peer, destination: Peer): boolean {
+    if (destination.named === undefined) return false;
+    return !this.#before.names(source, destination) && !this.#after.names(source, destination);
   }
-
-  #compareRequests(source: Peer, destination: Peer): RequestChange[] {
-    const before = this.#before.sidesOf(source, destination);
-    const after = this.#after.sidesOf(source, destination);
-    if (isPartOfWorld(destination, [...before, ...after])) return [];
-    const published = this.#publishedFor(source, destination);
-    return compareRequestPorts(before, after, published).map((change) => ({
-      source,
-      destination,
-      ...change,
-    }));
-  }
-
-  #publishedFor(source: Peer, destination: Peer): readonly Port[] {
-    return isOtherMachine(source.id) ? (this.#published.get(destination.id) ?? []) : [];
-  }
-}
-
-/** Whether a peer is a DNS name for which the source has no rules. Its addresses are part of the world then. */
-function isPartOfWorld({ id, named }: Peer, sides: readonly SideEntries[]): boolean {
-  return named !== undefined && sides.every(({ entries }) => entries.every(({ peer }) => peer !== id));
 }
 
 /** The endpoints, networks and published ports for which policies are compared. */
