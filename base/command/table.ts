@@ -22,6 +22,8 @@ export function table(headers: readonly Cell[] | undefined, rows: readonly (read
     for (const [i, lines] of row.entries())
       widths[i] = Math.max(widths[i] ?? 0, ...lines.map((line) => line.length));
   }
+  // One long value in the last column would otherwise make each line as long, until it is trimmed.
+  widths.pop();
   const lines = all.flatMap((row) =>
     Array.from({ length: Math.max(1, ...row.map((cell) => cell.length)) }, (_, i) =>
       row
