@@ -26,12 +26,11 @@ const RETRY_MS = 1000;
 /** The number of denials that are traced in one round of polling. */
 const MAX_TRACES = 10;
 
-/** What the page polls about the cluster, apart from traffic. */
+/** What the page polls about the cluster, apart from traffic. The status is too costly for that: it checks each container. */
 export interface Inventory {
   endpoints: api.Endpoint[];
   nodes: api.Node[];
   hosts: api.FlowHost[];
-  status: api.Status;
 }
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
@@ -141,15 +140,14 @@ export class Live {
 
   async #readInventory(): Promise<void> {
     try {
-      const [{ endpoints }, nodes, hosts, status] = await Promise.all([
+      const [{ endpoints }, nodes, hosts] = await Promise.all([
         get<api.ClusterEndpoints>('v1/endpoints'),
         get<api.Node[]>('v1/nodes'),
         get<api.FlowHost[]>('v1/flows/hosts'),
-        get<api.Status>('v1/status'),
       ]);
-      this.inventory = { endpoints, nodes, hosts, status };
+      this.inventory = { endpoints, nodes, hosts };
       this.traffic.setHosts(nodes);
-      this.traffic.allowedSince.setRevision(Number(status.components['policy']?.details?.['revision'] ?? 0));
+      this.traffic.allowedSince.setRevision(nodes.find(({ local }) => local)?.revision ?? 0);
       this.inventoryProblem = undefined;
     } catch (error) {
       this.inventoryProblem = errorMessage(error);

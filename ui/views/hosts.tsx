@@ -5,6 +5,8 @@
 import type { JSX } from 'preact';
 import type { api } from '../../base/core/index.ts';
 import { Badge, Empty, Facts, Prose, type ViewProps } from '../parts.tsx';
+import { useRead } from '../reads.ts';
+import { SLOW_POLL_MS } from './server.tsx';
 
 /** The style of the badge for each state of health. Badges are styled by the outcomes of flows. */
 const LOOKS = { ok: 'allowed', warning: 'audited', failure: 'denied' } as const;
@@ -40,9 +42,10 @@ function Host({ node, host }: { node: api.Node; host: api.FlowHost | undefined }
 }
 
 export function HostsView({ live: { inventory } }: ViewProps): JSX.Element {
+  const status = useRead<api.Status>('v1/status', SLOW_POLL_MS).value;
   if (inventory === undefined) return <Empty title="Waiting for the agent" />;
-  const { nodes, hosts, status } = inventory;
-  const lines = Object.entries(status.components).toSorted(
+  const { nodes, hosts } = inventory;
+  const lines = Object.entries(status?.components ?? {}).toSorted(
     ([, a], [, b]) => Number(a.state === 'ok') - Number(b.state === 'ok'),
   );
   return (
