@@ -39,6 +39,22 @@ test('containers are among the clients only if the rules admit one of them', () 
   );
 });
 
+test('containers are among the clients if a rule admits all peers on that port, and denies the world', () => {
+  const rule = (port: string): Partial<Rule> => ({
+    ingress: [{ toPorts: [{ ports: [{ port, protocol: 'TCP' }] }] }],
+    ingressDeny: [{ fromEntities: ['world', 'host', 'remote-node'] }],
+  });
+  assert.deepEqual([clientsOf(rule('80')), clientsOf(rule('81'))], ['containers', '']);
+});
+
+test('containers are among the clients if only the default isolation admits them', () => {
+  const ingressDeny: Rule['ingressDeny'] = [
+    { fromEntities: ['all'], toPorts: [{ ports: [{ port: '22', protocol: 'UDP' }] }] },
+    { fromEntities: ['world', 'host', 'remote-node'] },
+  ];
+  assert.equal(clientsOf({ ingressDeny, enableDefaultDeny: { ingress: false } }), 'containers');
+});
+
 test('a denial of all peers cuts a container off only if it is for all ports', () => {
   const deniesAll = (item: object): boolean =>
     verdictsFor(WEB.labels, { ingressDeny: [{ fromEntities: ['all'], ...item }] }).deniesAll(WEB, 'ingress');

@@ -13,6 +13,7 @@ import {
   type Peer,
   PEER_ANY,
   PEER_HIDDEN,
+  PEER_NETWORK,
   PUBLIC_NAMES,
   type Query,
   resolve,
@@ -109,7 +110,7 @@ export class Verdicts {
 
   /** Returns the clients that the container's rules admit to a published port. */
   clientsOf(subject: Peer, port: Pick<Query, 'protocol' | 'port'>, family: Family): Openness {
-    const { identities, context } = this.#sources.enforcement;
+    const { context } = this.#sources.enforcement;
     const admits = (peer: Peer, sameNetwork = false): boolean =>
       this.#allows(subject, { ...port, direction: 'ingress', peer, sameNetwork, published: true });
     const isPublic = admits(reserved('world'));
@@ -126,7 +127,7 @@ export class Verdicts {
         except: admits(reserved('host')) ? except : [...except, 'host'],
       };
     const hosts = (['remote-node', 'host'] as const).filter((name) => admits(reserved(name)));
-    const hasContainers = [...identities.all].some((peer) =>
+    const hasContainers = this.#possibleClients(subject, port).some((peer) =>
       admits(peer, shareOpenNetwork(peer, subject, context)),
     );
     return { openTo: [...allowed, ...hosts, ...(hasContainers ? ['containers'] : [])], except };
@@ -142,6 +143,23 @@ export class Verdicts {
       hidden: true,
     };
     return this.#allows(subject, { ...port, direction: 'ingress', ...client });
+  }
+
+  /** Returns the containers for which an entry may allow a port. Deciding on each container of a large host is slow. */
+  #possibleClients(subject: Peer, { protocol }: Pick<Query, 'protocol'>): Peer[] {
+    const all = [...this.#sources.enforcement.identities.all];
+    const allowed = new Set(
+      this.#sources.policyMap
+        .entriesFor(subject.id, [PEER_ANY, PEER_NETWORK, ...all.map(({ id }) => id)])
+        .filter(
+          (entry) =>
+            entry.direction === 'ingress' &&
+            entry.verdict !== 'deny' &&
+            [0, protocol].includes(entry.protocol),
+        )
+        .map(({ peer }) => peer),
+    );
+    return allowed.has(PEER_ANY) || allowed.has(PEER_NETWORK) ? all : all.filter(({ id }) => allowed.has(id));
   }
 
   #allows(subject: Peer, query: Query): boolean {
