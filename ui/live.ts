@@ -35,7 +35,7 @@ export interface Inventory {
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-const readTrace = (request: api.TraceRequest): Promise<api.TraceResult> =>
+const readTrace = (request: api.TraceRequest): Promise<Pick<api.TraceResult, 'verdict'>> =>
   get(`v1/policy/trace?request=${encodeURIComponent(JSON.stringify(request))}`);
 
 export class Live {

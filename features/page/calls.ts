@@ -72,8 +72,11 @@ export const READS: ReadonlyMap<string, Read> = new Map<string, Read>([
   ['v1/policy/suggestions/coverage', (client, query) => suggestionCoverage(client, secondsIn(query))],
   [
     'v1/policy/trace',
-    async (client, query) =>
-      client.call('tracePolicy', { body: JSON.parse(query.get('request') ?? '{}') as api.TraceRequest }),
+    async (client, query) => {
+      const body = JSON.parse(query.get('request') ?? '{}') as api.TraceRequest;
+      // The map traces each denial, and needs no explanation, which has a line for each rule of the host.
+      return { verdict: (await client.call('tracePolicy', { body })).verdict };
+    },
   ],
   ['v1/protection', forwarded('getProtection')],
   ['v1/protection/export', forwarded('exportProtection')],

@@ -78,6 +78,14 @@ test('the history is passed on, with the words on the time that it covers', asyn
   });
 });
 
+test('of a trace, only the verdict is passed on', async (context) => {
+  const { url, agent } = await serve(context, {
+    'POST /v1/policy/trace': { verdict: 'denied', lines: ['a rule'] },
+  });
+  assert.equal(await text(await ask(`${url}v1/policy/trace?request={"dports":[]}`)), '{"verdict":"denied"}');
+  assert.deepEqual(agent.requests.at(-1)?.body, { dports: [] });
+});
+
 test("flows are passed on, and the agent's stream ends with that of the browser", async (context) => {
   let ended: Promise<unknown> | undefined;
   const follow = (response: ServerResponse): void => {
