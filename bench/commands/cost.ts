@@ -62,7 +62,11 @@ async function renderersOf({ page }: Visit): Promise<number[]> {
 /** Opens the page, and resolves when it shows an element, and has drawn the first answer to each of its requests. */
 async function openView({ page, url }: Visit, fragment: string, selector: string): Promise<void> {
   const [asked, answered] = [new Set<string>(), new Set<string>()];
-  page.on('request', (request) => request.url().includes('/v1/flows') || asked.add(request.url()));
+  // The stream of flows never ends, and the traces of old denials run in the background.
+  page.on(
+    'request',
+    (request) => /v1\/(flows$|policy\/trace)/.test(request.url()) || asked.add(request.url()),
+  );
   page.on('requestfinished', (request) => answered.add(request.url()));
   await page.goto(`${url}#${fragment}`);
   await page.locator(selector).first().waitFor({ state: 'attached' });
