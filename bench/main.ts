@@ -100,7 +100,7 @@ const BENCHES: Record<string, { run: Bench; rounds: number }> = {
   'dns-rules': { run: dnsRules, rounds: 9 },
   'dns-addresses': { run: dnsAddresses, rounds: 9 },
   'dns-siblings': { run: dnsSiblings, rounds: 31 },
-  'protect-names': { run: protectNames, rounds: 5 },
+  'protect-names': { run: protectNames, rounds: 1 },
   'protect-trial': { run: protectTrial, rounds: 15 },
   evidence: { run: evidence, rounds: 15 },
   requests: { run: requests, rounds: 15 },

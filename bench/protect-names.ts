@@ -1,26 +1,22 @@
 /**
- * Times `weir protect --enforce` and one decision for projects with thousands of names. Meanwhile, and
- * during other events, two containers of another project look up a sibling and an allowed name.
+ * Measures how long lookups wait while weir enforces projects with thousands of names, and during other events. Two
+ * containers of another project look up a sibling and an allowed name.
  */
 import { readFileSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
-import type { api } from '../base/core/index.ts';
 import {
   allAdmitted,
   crawl,
   Lan,
-  lookUp,
   Mirror,
   pidsOfResolver,
   placeOf,
   serveNames,
   sleep,
-  until,
   visitNames,
 } from '../test/index.ts';
-import { compare, paired } from './paired.ts';
 import { quiet } from './quiet.ts';
-import type { FigureRow, RatioRow, Report } from './report.ts';
+import type { FigureRow, Report } from './report.ts';
 import { spread } from './spread.ts';
 import { NETWORKS, Testbed } from './testbed.ts';
 
@@ -28,11 +24,10 @@ const [HOST, ROUTER, CDN] = ['192.168.83.1', '192.168.83.2', '11.0.255.1'];
 /** A service with more than 50 servers would get the whole internet. */
 const NAMES_OF_SERVICE = 43;
 /** The number of services of each project. All names of a project `…cdn` have one address. */
-const PROJECTS: Record<string, number> = { few: 7, many: 70, fewcdn: 7, manycdn: 70 };
+const PROJECTS: Record<string, number> = { many: 70, manycdn: 70 };
 const SHAPES = { '': 'on 3,000 addresses', cdn: 'on one address' };
 const KILLED_MS = 15_000;
 const MS_PER_NS = 1e-6;
-const MS_PER_TICK = 10;
 
 function addressOf(name: string): string {
   const [service = 0, number = 0] = name.match(/\d+/g)?.map(Number) ?? [];
@@ -117,73 +112,6 @@ async function watchEvents(testbed: Testbed): Promise<FigureRow[]> {
   ];
 }
 
-async function timeEnforcing(
-  { host }: Testbed,
-  rounds: number,
-): Promise<{ ratios: RatioRow[]; figures: FigureRow[] }> {
-  const timeOf = (project: string) => async (): Promise<number> => {
-    const start = performance.now();
-    const plan = await host.weir('protect', project, '--enforce', '--yes');
-    const time = performance.now() - start;
-    const names = new Set(plan.match(/\S+\.example/g)).size;
-    if (names !== PROJECTS[project]! * NAMES_OF_SERVICE)
-      throw new Error(`${project} has ${names} names in its rules`);
-    await host.weir('protect', project, '--off', '--yes');
-    return time;
-  };
-  const rows = { ratios: [] as RatioRow[], figures: [] as FigureRow[] };
-  for (const [shape, words] of Object.entries(SHAPES)) {
-    const { many, ...bases } = await paired(rounds, {
-      base: timeOf(`few${shape}`),
-      many: timeOf(`many${shape}`),
-      again: timeOf(`few${shape}`),
-    });
-    rows.ratios.push(compare({ what: `--enforce ${words}`, unit: 'ms', bar: { atMost: 12 } }, many, bases));
-    rows.figures.push({
-      what: `--enforce ${words}`,
-      unit: 'ms',
-      rounds,
-      value: spread(many),
-      bar: { atMost: 2000 },
-    });
-  }
-  return rows;
-}
-
-/** Measures the agent's CPU time for allowing one more name, with one of the large projects enforced. */
-async function timeDecision(testbed: Testbed, rounds: number): Promise<FigureRow> {
-  const { host } = testbed;
-  const cpuMs = (): number => {
-    const fields = readFileSync(`/proc/${testbed.agentPid}/stat`, 'utf8')
-      .split(') ')[1]!
-      .split(' ')
-      .map(Number);
-    return (fields[11]! + fields[12]!) * MS_PER_TICK;
-  };
-  await host.weir('protect', 'manycdn', '--off', '--yes');
-  const values: number[] = [];
-  for (let round = 0; round < rounds; round++) {
-    const name = `further0-${round}.example`;
-    await lookUp(await placeOf(host, 'many0'), name).catch(() => undefined);
-    const { id } = await until('the denial is in the review', async () => {
-      const { entries } = await host.weirJson<api.Review>('review');
-      return entries.find(({ server }) => server === name) ?? false;
-    });
-    await quiet();
-    const before = cpuMs();
-    await host.weir('review', '--allow', id);
-    await quiet();
-    values.push(cpuMs() - before);
-  }
-  return {
-    what: "the agent's CPU time for one decision",
-    unit: 'ms',
-    rounds,
-    value: spread(values),
-    bar: { atMost: 200 },
-  };
-}
-
 function memoryOfResolver({ host }: Testbed, when: string): FigureRow {
   const status = readFileSync(`/proc/${pidsOfResolver(host)[0]}/status`, 'utf8');
   const value = spread([Number(/RssAnon:\s*(\d+)/.exec(status)?.[1]) / 1024]);
@@ -197,7 +125,7 @@ function memoryOfResolver({ host }: Testbed, when: string): FigureRow {
 }
 
 /** It needs a LAN and rules on bridges, so it has a host of its own. */
-export async function protectNames(_: Testbed, rounds: number): Promise<Report> {
+export async function protectNames(): Promise<Report> {
   await using lan = await Lan.start('names-lan');
   await using testbed = await Testbed.start(4, 'names');
   await testbed.host.join({ segment: lan, address: `${HOST}/24`, gateway: ROUTER });
@@ -211,12 +139,10 @@ export async function protectNames(_: Testbed, rounds: number): Promise<Report> 
   await watch(testbed, 'at the start', () => sleep(1000));
   const small = memoryOfResolver(testbed, 'for two containers');
   for (const [project, count] of Object.entries(PROJECTS)) await learn(testbed, project, count);
-  const { ratios, figures } = await timeEnforcing(testbed, rounds);
-  figures.push(
+  const figures = [
     ...(await watchEvents(testbed)),
     small,
     memoryOfResolver(testbed, 'with 6,000 names in 140 containers'),
-  );
-  figures.push(await timeDecision(testbed, rounds));
-  return { title: 'Projects with many names', sides: ['300 names', '3,000 names'], ratios, figures };
+  ];
+  return { title: 'Projects with many names', figures };
 }

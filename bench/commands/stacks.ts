@@ -24,7 +24,7 @@ export interface Container {
 const chance = (...keys: unknown[]): number => hash('sha256', keys.join(), 'buffer').readUInt32BE() / 2 ** 32;
 
 /** Returns up to `most` names, and far fewer for most keys. */
-function someSites(most: number, copy: unknown, ...keys: unknown[]): string[] {
+function someSites(most: number, copy: number, ...keys: unknown[]): string[] {
   const nameOf = (at: number): string => hash('sha256', [...keys, at].join()).slice(0, 8);
   return Array.from({ length: most * chance(...keys) ** 4 }, (_, at) => `www.${nameOf(at)}-${copy}.example`);
 }
@@ -64,5 +64,5 @@ export function planContainers(seed: string, copies: number): Container[] {
 export function sitesIn(period: number, seed: string, { project, service, sites }: Container): string[] {
   const [, workload, copy] = /^(.*)(\d)$/.exec(project)!;
   const usual = sites.filter((_, at) => chance(seed, workload, service, at, period) < 0.8);
-  return [...usual, ...someSites(sites.length, copy, seed, workload, service, period)];
+  return [...usual, ...someSites(sites.length, Number(copy), seed, workload, service, period)];
 }
