@@ -11,7 +11,7 @@ import { describeError, fileVersion, syncFolder, writeDurably } from '../../base
 import { type BootTime, readBootTime, shiftBetween } from './boot-time.ts';
 import { Entries } from './entries.ts';
 import { digestInTurns } from './in-turns.ts';
-import { dropsAll, type Scope } from './scope-text.ts';
+import type { Scope } from './scope-text.ts';
 
 /** Name of the folder in the state folder. */
 export const BLOCK_FOLDER = 'block';
@@ -27,10 +27,7 @@ export interface List {
   returnsAt?: number;
 }
 
-/**
- * The first line of a file. Version 2 adds `scope` and `returnsAt`. Lists without them use version 1, which older
- * releases can read.
- */
+/** The first line of a file. Version 1 has neither `scope` nor `returnsAt`. */
 interface Header extends Partial<Omit<List, 'entries'>> {
   version: number;
   /** When the file was written. Expiry times count from that boot, so `decodeList` needs it to convert them. */
@@ -48,8 +45,7 @@ function hashOf({ saved, scope, returnsAt }: Omit<Header, 'version' | 'sha256'>)
 export async function encodeList({ entries, ...rest }: List, saved: BootTime): Promise<Uint8Array[]> {
   const { words } = entries;
   const bytes = new Uint8Array(words.buffer, words.byteOffset, words.byteLength);
-  const isPlain = dropsAll(rest.scope) && rest.returnsAt === undefined;
-  const facts = isPlain ? { version: 1, saved } : { version: 2, saved, ...rest };
+  const facts = { version: 2, saved, ...rest };
   const header: Header = { ...facts, sha256: await digestInTurns(hashOf(facts), entries) };
   return [Buffer.from(`${JSON.stringify(header)}\n`), bytes];
 }

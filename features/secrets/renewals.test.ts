@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -106,20 +106,6 @@ test('a set changes nothing if its command fails, and runs none if another optio
   assert.deepEqual([host.value, existsSync(join(host.folder, 'ran'))], ['first', false]);
   const { value, renewal } = await host.renewals.set('a', { everySeconds: 5 });
   assert.deepEqual([value, renewal], ['second', { command: host.command, everySeconds: 5 }]);
-});
-
-test('only a secret with a command, port or path has a file that earlier versions refuse', async (context) => {
-  const host = await Host.start(context);
-  const format = (): unknown => JSON.parse(readFileSync(join(host.folder, 'secrets/a.json'), 'utf8')).format;
-  assert.equal(format(), 2);
-  for (const [name, expected] of [
-    ['a.test/a', 2],
-    ['a.test:1', 2],
-    ['a.test:443', 1],
-  ] as const) {
-    await host.renewals.set('a', { value: 'v', names: [name] });
-    assert.equal(format(), expected);
-  }
 });
 
 /** Returns renewals of a secret that is due. Its command ends when the test says so. */

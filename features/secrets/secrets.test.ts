@@ -162,7 +162,7 @@ test('each field of a file that was changed by hand is checked, and the problem 
   }
 });
 
-test('each kind of secret is read again, from a file with the lowest format that holds it', async (context) => {
+test('each kind of secret is read again from its file', async (context) => {
   const folder = temporaryFolder(context);
   const [pair, plain] = [await pairUntil('2040-01-01'), { value: 'v', names: ['a.example'] }];
   const specs = [
@@ -177,9 +177,6 @@ test('each kind of secret is read again, from a file with the lowest format that
   const secrets = await Secrets.open(folder);
   for (const [at, spec] of specs.entries())
     await secrets.set(`s${at}`, () => changedSecret('', spec, undefined));
-  const format = (at: number): unknown =>
-    JSON.parse(readFileSync(join(folder, `s${at}.json`), 'utf8')).format;
-  assert.deepEqual([...specs.keys()].map(format), [1, 1, 1, 2, 3, 3, 3]);
   assert.deepEqual((await Secrets.open(folder)).list(), secrets.list());
 });
 

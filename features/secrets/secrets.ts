@@ -18,23 +18,14 @@ import {
   UserError,
   writeDurably,
 } from '../../base/core/index.ts';
-import {
-  IN_QUERY,
-  isSecretName,
-  isSecretReference,
-  secretTarget,
-  splitSecretReference,
-} from '../../policy/index.ts';
+import { isSecretName, isSecretReference, secretTarget, splitSecretReference } from '../../policy/index.ts';
 import { isPathPattern } from './path.ts';
 import { parseCertificates, parseKeyPair } from './pem.ts';
 import { parseRenewal } from './renewal-spec.ts';
 import { limitedSecret } from './repository-limit.ts';
 import { invalidSecret, NAME_HINT, type Secret, type SecretName, type StoredSecret } from './secret.ts';
 
-/**
- * The format of a secret's file. Format 2 has ports, paths and commands, and format 3 recipes, `--basic` and `--query`.
- * A secret has the lowest format that holds it, so that earlier versions can read it.
- */
+/** The format of a secret's file. Format 2 has added ports, paths and commands, and 3 recipes, `--basic` and `--query`. */
 const FORMAT = 3;
 const SUFFIX = '.json';
 
@@ -242,15 +233,7 @@ export async function writeSecret(folder: string, { name, ...secret }: StoredSec
   await mkdir(folder, { recursive: true, mode: 0o700 });
   await chmod(folder, 0o700);
   await syncFolder(dirname(folder));
-  await writeDurably(
-    secretFile(folder, name),
-    `${JSON.stringify({ format: lowestFormat(secret), secret })}\n`,
-  );
-}
-
-function lowestFormat({ bindings, header, renewal, names = [] }: Omit<Secret, 'name'>): number {
-  if ((bindings ?? header?.user) !== undefined || header?.name.startsWith(IN_QUERY) === true) return 3;
-  return renewal !== undefined || names.some((text) => /[:/]/.test(text)) ? 2 : 1;
+  await writeDurably(secretFile(folder, name), `${JSON.stringify({ format: FORMAT, secret })}\n`);
 }
 
 export async function removeSecret(folder: string, name: string): Promise<void> {

@@ -7,9 +7,6 @@ containers=(weir-app1 weir-app2 weir-app3)
 site='weir-site'
 site_rule='weir-app2:80 GET /public/.*'
 
-# is_demonstration CONTAINER: whether it has the image and the network of the demonstration.
-is_demonstration() { [[ $(docker inspect -f '{{.Config.Image}} {{.HostConfig.NetworkMode}}' "$1" 2>/dev/null) == "$image $network" ]]; }
-
 remove_containers() { recorded container | xargs -r docker rm -f >/dev/null; }
 
 # create_network: also uses a network of this name that the user has made on weir, but does not record it.

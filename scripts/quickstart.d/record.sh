@@ -27,22 +27,3 @@ forget_all() {
   rm -f "$record"
   rmdir "${record%/*}" 2>/dev/null || true
 }
-
-# record_earlier_run: writes the record for a quickstart of weir 0.4.0 or older, which kept none. Such a run has left its
-# supervisor, or a unit or a link that leads to this clone.
-record_earlier_run() {
-  local name id
-  [[ ! -e $record ]] || return 0
-  alive "$state/supervisor.pid" || grep -qsF "node $root/bin/weir agent" "$units/weir.service" ||
-    { [[ $command -ef $root/bin/weir ]] && ! agent_runs && [[ -n $(id_of container "$site") ]]; } || return 0
-  remember agent
-  remember state
-  id=$(id_of image "$image")
-  [[ -n $id ]] || return 0
-  remember image "$id"
-  for name in "${containers[@]}" "$site"; do
-    if is_demonstration "$name"; then remember container "$(id_of container "$name")"; fi
-  done
-  id=$(id_of network "$network")
-  if [[ -n $id ]]; then remember network "$id"; fi
-}

@@ -88,7 +88,6 @@ stop_dockerd() {
 }
 
 down() {
-  record_earlier_run
   if [[ ! -e $record && ! -e $state/dockerd.pid ]]; then say "quickstart has made nothing on this host" && return; fi
   # Only a running Docker and a running agent can tell what depends on them.
   if is_recorded agent; then

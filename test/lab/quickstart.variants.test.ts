@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { DRIVERS } from './driver.ts';
 import { LabHost } from './host.ts';
 import { eventually, lab } from './lab-test.ts';
-import { hideMachinesWeir, QUICKSTART, RECORD, TIMEOUT } from './quickstart-lab.ts';
+import { hideMachinesWeir, QUICKSTART, TIMEOUT } from './quickstart-lab.ts';
 
 const MATRIX =
   /app2 -> app1:80\s+allowed\s+allowed\s+allowed\napp3 -> app1:80\s+allowed\s+denied\s+allowed\n/;
@@ -56,11 +56,6 @@ quickstart.test('the command is found by a sudo that does not search /usr/local/
   const sudo = ['env', 'SUDO_USER=nobody', 'PATH=/usr/sbin:/usr/bin:/sbin:/bin'];
   await host.run([...sudo, QUICKSTART], TIMEOUT);
   assert.match(await host.run([...sudo, 'weir', 'endpoint', 'list']), /weir-app1/);
-});
-
-quickstart.test('takes over what a quickstart without a record has made', async (host) => {
-  await host.run(['rm', RECORD]);
-  assert.match(await host.run([QUICKSTART], TIMEOUT), MATRIX);
 });
 
 quickstart.test('--down removes everything once the user has moved away, and is idempotent', async (host) => {

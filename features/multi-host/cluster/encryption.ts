@@ -179,7 +179,7 @@ function hostProgress(
   if (setting === undefined) return { ready: false, message: '' };
   if (host?.completed === setting.step || (setting.phase === 'off' && !host?.keys.length))
     return { ready: true, message: '' };
-  if (host === undefined) return { ready: false, message: 'has an older version of weir: upgrade it' };
+  if (host === undefined) return { ready: false, message: 'has not reported its encryption yet' };
   if (isAbsent) return { ready: false, message: 'is not reachable: start it, or use `weir cluster evict`' };
   return { ready: false, message: host.problem ?? '' };
 }
