@@ -1,9 +1,9 @@
 /** Checks weir's labels and network options in a Compose file. What cannot be checked gets a warning. */
 import { type api, CONTAINER_LABELS, describeError, UserError } from '../../base/core/index.ts';
 import { isOwnOption } from '../../network/endpoint/index.ts';
-import { type Field, type Presets, readDocuments } from '../../policy/index.ts';
+import { type Field, isPolicyKey, type Presets, readDocuments } from '../../policy/index.ts';
 import { checkLabel, checkOption, COMPANIONS } from './labels.ts';
-import { entriesAt, type Pair, type Place, placeAt, readPairs, type Resolved } from './pairs.ts';
+import { entriesAt, type Pair, type Place, placeAt, readPairs, type Resolved, textAt } from './pairs.ts';
 
 export interface Finding {
   file: string;
@@ -17,6 +17,9 @@ interface Scope {
   presets: Presets;
   resolved: Resolved;
 }
+
+/** The services of the file by name. */
+type Services = ReadonlyMap<string, Place>;
 
 /** The check of one place in the file. `run` throws UserError, or returns warnings. */
 interface Check {
@@ -57,6 +60,13 @@ function withoutEffect(pairs: Pair[], reason: string, hint: string): Check[] {
     .map(({ key, field }) => ({ field, run: () => refuse(`${key} has no effect ${reason}`, hint) }));
 }
 
+/** Warns about each rule among these pairs. */
+function weakened(pairs: Pair[], warning: string): Check[] {
+  return pairs
+    .filter(({ key }) => isPolicyKey(key))
+    .map(({ key, field }) => ({ field, run: () => [`${key} ${warning}`] }));
+}
+
 function notChecked(what: string, { failure = 'a variable in it is not set' }: Resolved): string[] {
   return [`${what} is not checked: ${failure}`];
 }
@@ -87,7 +97,16 @@ function labelChecks(pairs: Pair[], isPartial: boolean, { presets, resolved }: S
   });
 }
 
-function serviceChecks(service: Place, scope: Scope): Check[] {
+/** Whether a service uses the host's network, itself or through the service whose network it shares. */
+function isOnHost(service: Place, services: Services): boolean {
+  const modeOf = (place: Place | undefined): string => (place ? textAt(placeAt(place, 'network_mode')) : '');
+  const mode = modeOf(service);
+  return (
+    (mode.startsWith('service:') ? modeOf(services.get(mode.slice('service:'.length))) : mode) === 'host'
+  );
+}
+
+function serviceChecks(service: Place, services: Services, scope: Scope): Check[] {
   const { resolved } = scope;
   const at = (...path: string[]): Place => placeAt(service, ...path);
   const has = (name: string): boolean => (at(name).printed ?? at(name).field) !== undefined;
@@ -96,13 +115,15 @@ function serviceChecks(service: Place, scope: Scope): Check[] {
   const ofDeploy = readPairs(at('deploy', 'labels'), resolved);
   // A service of an override file, or one whose base is not known, gets further labels from elsewhere.
   const isPartial = !(has('image') || has('build')) || (has('extends') && resolved.failure !== undefined);
-  const mode = at('network_mode');
+  const ofImage = readPairs(at('build', 'labels'), resolved);
   return [
-    ...((mode.printed ?? mode.field?.scalarText()) === 'host'
+    ...(isOnHost(service, services)
       ? withoutEffect(pairs, 'with network_mode: host', 'put the service on a network, and publish its ports')
       : labelChecks(pairs, isPartial, scope)),
     ...withoutEffect(replaced, 'because the list has it again', 'join the values with a comma'),
     ...withoutEffect(ofDeploy, 'in deploy.labels', "move it to the service's labels"),
+    ...weakened(ofImage, "in build.labels allows nothing: move it to the service's labels"),
+    ...weakened(textAt(at('privileged')) === 'true' ? pairs : [], 'does not restrict a privileged container'),
     ...notFollowed(at('label_file').field, 'label_file', resolved),
     ...notFollowed(at('extends', 'file').field, 'extends', resolved),
   ];
@@ -136,18 +157,19 @@ export function checkCompose(root: Field, scope: Scope): { labels: number; findi
   const { file, resolved } = scope;
   const top: Place = { field: root, printed: resolved.content };
   const include = placeAt(top, 'include').field;
+  const services = new Map(entriesAt(placeAt(top, 'services')));
   // What comes from another file is reported at its service or network, or else at the include.
-  const checksOf = (kind: string, find: typeof serviceChecks): (Check & { owner: string })[] =>
+  const checksOf = (kind: string, find: (place: Place) => Check[]): (Check & { owner: string })[] =>
     entriesAt(placeAt(top, `${kind}s`)).flatMap(([name, place]) =>
-      find(place, scope).map((check) => ({
+      find(place).map((check) => ({
         ...check,
         field: check.field ?? place.field ?? include,
         owner: `${kind} ${name}: `,
       })),
     );
   const checks = [
-    ...checksOf('service', serviceChecks),
-    ...checksOf('network', networkChecks),
+    ...checksOf('service', (place) => serviceChecks(place, services, scope)),
+    ...checksOf('network', (place) => networkChecks(place, scope)),
     ...notFollowed(include, 'include', resolved).map((check) => ({ ...check, owner: '' })),
   ];
   const findings = checks.flatMap(({ field = root, owner, run }) =>

@@ -51,6 +51,9 @@ export function placeAt({ field, printed }: Place, ...path: string[]): Place {
   };
 }
 
+/** Returns a single value as text; empty if there is none. */
+export const textAt = ({ field, printed }: Place): string => String(printed ?? field?.scalarText() ?? '');
+
 /** Returns the entries of a mapping: those of the file, and those that Compose has taken from other files. */
 export function entriesAt({ field, printed }: Place): [name: string, Place][] {
   const written = new Map(field?.children());
@@ -75,9 +78,8 @@ export function readPairs({ field: parent, printed }: Place, { unset = [] }: Res
       const [key = '', ...rest] = parent?.isList() ? text.split('=') : [name, text];
       return { key, value: valueOf(key, rest.join('=')), field };
     });
-  // The text of these is in another file, so any variable that is not set may be in it.
   const others = Object.entries(printed ?? {})
     .filter(([key]) => !written.some((pair) => pair.key === key))
-    .map(([key, value]): Pair => ({ key, value: unset.length > 0 ? undefined : literal(value) }));
+    .map(([key, value]): Pair => ({ key, value: literal(value) }));
   return [...written, ...others];
 }

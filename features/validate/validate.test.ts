@@ -80,6 +80,7 @@ test('validate accepts presets, tags and values that are not strings', async () 
 for (const text of [
   service('- weir.egress=none\n      - weir.egress=db:5432'),
   `${service('weir.egress: none')}    network_mode: host\n`,
+  `${service('weir.egress: none')}    network_mode: service:h\n  h: { network_mode: host }\n`,
   'services:\n  web:\n    deploy:\n      labels:\n        weir.egress: none\n',
   'networks:\n  a:\n    driver: weir\n    labels:\n      weir.egress: none\n',
 ])
@@ -87,11 +88,13 @@ for (const text of [
     assert.match((await validate(text)).out, /^c\.yaml:5: error: .+ has no effect .+\nInvalid: 1 error\n$/);
   });
 
-test('validate warns about what it cannot check', async () => {
+test('validate warns about what it cannot check, and about rules that hold only in part', async () => {
   for (const text of [
     service('weir.egress: db:${PORT:-1}'),
     service('weir.colour: red'),
     'include: [a.yaml]',
+    `${service('weir.egress: none')}    privileged: true\n`,
+    'services: { web: { build: { labels: [weir.egress=db] } } }',
     'services: { web: { labels: [weir.publish=1:2] } }',
     'services: { web: { image: a, label_file: a } }',
   ])

@@ -24,7 +24,7 @@ function findings(files: Record<string, string>, path = process.env['PATH']): st
 }
 
 const PROJECT = {
-  'base.yaml': 'services: { base: { image: a, labels: { weir.egres: none } } }',
+  'base.yaml': 'services: { base: { image: a, labels: { weir.egress: db:0 } } }',
   '.env': 'A=99999\r\nPORT=${A}\r\nMODE=host\r\n',
   'c.yaml': `services:
   nested: { image: a, labels: ['weir.egress=db:\${PORT:-5432}'] }
@@ -35,7 +35,7 @@ const PROJECT = {
 `,
 };
 const EXPECTED =
-  /^2 error service nested: .*99999.*\n4 warning .* not set\n5 error .*network_mode: host.*\n6 error service heir: .*weir\.egres .*$/;
+  /^2 error service nested: .*99999.*\n4 warning .* not set\n5 error .*network_mode: host.*\n6 error service heir: .*db:0.*$/;
 
 test('validate checks the values that Compose takes from variables and other files', () => {
   assert.match(findings(PROJECT), EXPECTED);
@@ -48,7 +48,8 @@ longTest(
     assert.match(findings(PROJECT, path), EXPECTED);
     const files = {
       'other.yaml': 'services: { db: { image: a, labels: { weir.ingress: web:99999 } } }',
-      'c.yaml': "include: [other.yaml]\nservices:\n  web: { labels: { weir.egress: 'db:${GOOD}000' } }\n",
+      'c.yaml':
+        "include: [other.yaml]\nservices:\n  web: { env_file: none.env, labels: { weir.egress: 'db:${GOOD}000' } }\n",
     };
     assert.match(findings(files, path), /^1 error service db: .*99999.*\n3 error service web: .*80000.*$/);
     assert.match(

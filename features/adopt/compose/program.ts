@@ -205,12 +205,10 @@ export async function resolveFile(
     namedBy: 'flags',
   });
   try {
-    // An override file has services without an image.
-    const { stdout, stderr } = await run(
-      program.isCompose1 ? words : [...words, '--no-consistency'],
-      env,
-      folder,
-    );
+    const help = program.isCompose1 ? '' : await output([...program.words, 'config', '--help'], env);
+    // An override file has services without an image, and a clone may lack a file with secrets.
+    const lenient = ['--no-consistency', '--no-env-resolution'].filter((flag) => help.includes(flag));
+    const { stdout, stderr } = await run([...words, ...lenient], env, folder);
     return { content: parseContent(stdout), unset: stderr.match(/\w+(?=\W+variable is not set)/g) ?? [] };
   } catch (error) {
     throw new ComposeRefused(`Compose cannot read the file: ${complaint(error)}`, { cause: error });
