@@ -30,7 +30,7 @@ export const LINES = `
   service create new --network bench-weir --port 80 --selector app=new; service update new --target-port 81
   service get new; service list; service delete new
   floating add lan 192.168.83.200; floating list; floating delete lan
-  completion bash; completion zsh; completion fish; completion words <words; bugtool report.tar.gz
+  completion bash; completion zsh; completion fish; completion words <words; bugtool report-REVISION.tar.gz
   bpf policy list; bpf policy get CONTAINER; bpf ct list; bpf ipcache list; bpf tunnel list; bpf endpoint list
   bpf lb list; bpf metrics list; kvstore list; kvstore get KEY
 `
