@@ -121,6 +121,7 @@ const API: Omit<Suite, 'part'>[] = [
     peers: 'shells',
     concerns: 'cli features/help',
   },
+  { name: 'Compose 5', folder: 'test/api', files: 'validate.long', peers: 'compose' },
   { name: 'setup', folder: 'test/api', files: 'setup', concerns: 'scripts' },
   { name: 'other interfaces', folder: 'test/api', files: '*', concerns: 'base/kvstore features' },
   {

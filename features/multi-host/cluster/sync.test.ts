@@ -31,6 +31,7 @@ test('a task that waits for a lost etcd does not keep the others running when th
     datapath: { endpoints: {}, uplinks: {} },
     networks: {
       onChange: event,
+      onRequest: event,
       onSpanRequest: event,
       onCopyCheck: event,
       onClusterCheck: event,

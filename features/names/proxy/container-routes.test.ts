@@ -227,23 +227,26 @@ test('a query waits for its preparation and is then routed by the new state, whi
 
 test('Docker gets an allowed name without a dot that the server does not know, and its answer allows nothing', async (context) => {
   const asked: string[] = [];
-  let portToDocker = 0;
+  const portsToDocker = new Set<number>();
   const server = createSocket('udp4', (query, { port }) => {
-    const isDocker = port === portToDocker;
+    const isDocker = portsToDocker.has(port);
     asked.push(isDocker ? 'Docker' : 'server');
     server.send(isDocker ? responseTo(query) : responseTo(query, [], 3), port, HOST);
   });
   context.after(() => void server.close());
   await once(server.bind(0, HOST), 'listening');
   // Docker has the same address in another spelling, so that one socket answers for both.
-  const [docker, toDocker] = ['localhost', createSocket('udp4')];
-  toDocker.on('listening', () => (portToDocker = toDocker.address().port));
+  const docker = 'localhost';
   const rules = {
     ...ALLOWED,
     onAnswer: () => assert.fail('no address is allowed'),
     withholds: (name: string) => name === 'denied',
   };
-  const openDatagrams = (address: string) => (address === docker ? toDocker : undefined);
+  const openDatagrams = (address: string) => {
+    if (address !== docker) return undefined;
+    const socket = createSocket('udp4');
+    return socket.on('listening', () => portsToDocker.add(socket.address().port));
+  };
   const { ask, replies } = open(context, { docker, openDatagrams, port: server.address().port }, rules);
   ask('late');
   await until('the first answer', () => replies.length === 1);
