@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
-import { type FakeAgent, withCommands } from '../../base/command/fake-agent.test-support.ts';
+import { type FakeAgent, refuse, withCommands } from '../../base/command/fake-agent.test-support.ts';
 import { addProtect, addReview } from './cli.ts';
 
 const { fakeAgent, runWeir } = withCommands(addProtect, addReview);
@@ -96,6 +96,24 @@ test('learning turns on the bridges of all hosts if a name is on one, and asks i
     /bridges of c: it has an older version/,
   );
   assert.deepEqual(turned().toSorted(), ['a', 'b']);
+});
+
+test('a request that is refused, or cannot be confirmed, leaves the bridges off', async () => {
+  const containers = [{ name: 'web', rules: [] }];
+  for (const [words, answer, turns] of [
+    ['--all --yes', refuse(503, { code: 'CLUSTER_UNREACHABLE', message: 'upgrade' }), 0],
+    ['--all --trial', CHANGE, 0],
+    // The agent finds a container on a bridge only once the rules are on.
+    ['web', refuse(404, { code: 'PROTECT_NOT_FOUND', message: 'no web' }), 1],
+  ] as const) {
+    await using agent = await fakeAgent({
+      'GET /v1/bridges/preview?allHosts=true': [{ node: 'a', state: 'off', containers, domainLists: [] }],
+      'PUT /v1/bridges': { on: true, containers: 1, cutOff: [] },
+      'POST /v1/protection': answer,
+    });
+    assert.notEqual((await agent.weir(`protect ${words}`)).code, 0);
+    assert.equal(agent.requests.filter(({ body }) => 'on' in Object(body)).length, turns, words);
+  }
 });
 
 test('--auto, --trial and a file ask first, and --check needs no agent', async () => {

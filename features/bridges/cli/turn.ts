@@ -63,17 +63,28 @@ export async function turn(io: Io, client: Client, isOn: boolean, isAgreed: bool
   return client.call('setBridges', { body: { on: isOn } });
 }
 
+interface Including {
+  yes?: boolean | undefined;
+  dryRun?: boolean | undefined;
+  /** Default: true. */
+  allHosts?: boolean;
+  /** Whether the command needs a yes in any case, which must then come before the first change. */
+  needsYes?: boolean;
+  /** Runs before the first change, and rejects if the command would be refused afterwards. */
+  check?: () => Promise<unknown>;
+}
+
 /**
- * Turns the rules on for `weir protect`, on all hosts, if one of `names` is on a bridge without them. No names stand for
- * all containers. It asks only if a verdict can change. Returns the names that were on such a bridge.
+ * Turns the rules on for another command, if one of `names` is on a bridge without them. No names stand for all
+ * containers. It asks only if a verdict can change. Returns the names that were on such a bridge.
  */
 export async function includeBridges(
   io: Io,
   client: Client,
   names: readonly string[],
-  { yes, dryRun }: { yes?: true; dryRun?: true },
+  { yes, dryRun, allHosts = true, needsYes, check }: Including,
 ): Promise<string[]> {
-  const all = await client.call('previewBridges', { query: { allHosts: true } });
+  const all = await client.call('previewBridges', { query: { allHosts } });
   const hosts = all.filter(({ state }) => state === 'off' || state === 'unknown');
   const namedOn = ({ containers }: api.BridgesPreview): string[] =>
     names.filter((given) =>
@@ -89,9 +100,11 @@ export async function includeBridges(
     io.err(`weir: ${line}\n`);
   }
   const possible = hosts.filter(({ obstacle }) => obstacle === undefined);
-  if (possible.length > 0) io.err(possible.map((host) => planText(host, true)).join('') + GATE_TEXT);
+  if (possible.length === 0) return found;
+  await check?.();
+  io.err(possible.map((host) => planText(host, true)).join('') + GATE_TEXT);
   if (dryRun) return found;
-  if (!yes && possible.flatMap(effects).length > 0) await confirm(io);
+  if (!yes && (needsYes || possible.flatMap(effects).length > 0)) await confirm(io);
   const states = await Promise.all(
     possible.map(({ node }) => client.call('setBridges', { body: { on: true, node } })),
   );

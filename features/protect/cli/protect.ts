@@ -96,6 +96,29 @@ async function confirm(io: Io, plan: api.ProtectionChange): Promise<void> {
   if (!(await dialog.confirm())) throw new CommandError('nothing was changed');
 }
 
+/** Learning without an end changes no verdict, so it needs no answer. */
+const isHarmless = ({ action, seconds }: api.ProtectionRequest): boolean =>
+  action === 'learn' && seconds === undefined;
+
+/** Turns the rules on the bridges on for a request, unless the agent refuses it. Returns its names that were on one. */
+function turnBridgesOn(
+  io: Io,
+  client: Client,
+  request: api.ProtectionRequest,
+  options: Options,
+): Promise<string[]> {
+  const check = (): Promise<unknown> =>
+    client.call('changeProtection', { body: { ...request, dryRun: true } }).catch((error: CommandError) => {
+      // The agent finds a container on a bridge, also as a peer, only once the rules are on.
+      if (error.code !== 'PROTECT_NOT_FOUND' && error.code !== 'PROTECT_ENTRY_REFUSED') throw error;
+    });
+  return includeBridges(io, client, request.names ?? [], {
+    ...options,
+    check,
+    needsYes: !isHarmless(request),
+  });
+}
+
 async function change(
   io: Io,
   client: Client,
@@ -105,9 +128,7 @@ async function change(
   const send = (more: Partial<api.ProtectionRequest>): Promise<api.ProtectionChange> =>
     client.call('changeProtection', { body: { ...request, ...more } });
   if (options.dryRun) return show(io, options, await send({ dryRun: true }), changeText);
-  // Learning without an end changes no verdict, so it needs no answer.
-  const isHarmless = request.action === 'learn' && request.seconds === undefined;
-  const plan = options.yes || isHarmless ? undefined : await send({ dryRun: true });
+  const plan = options.yes || isHarmless(request) ? undefined : await send({ dryRun: true });
   if (plan !== undefined && isEmptyChange(plan)) return show(io, options, plan, changeText);
   if (plan !== undefined) await confirm(io, plan);
   const result = await send(plan ? { only: plan.added } : {});
@@ -155,8 +176,9 @@ async function useFile(io: Io, connect: () => Client, names: string[], options: 
     throw usage(`a file names its containers itself, so it takes no ${other ? `--${other}` : 'names'}`);
   const { text, entries } = await checkedFile(io, options.apply ?? options.check!);
   if (options.check !== undefined) return show(io, options, { entries }, () => 'The file is valid.\n');
-  await includeBridges(io, connect(), [], options);
-  await change(io, connect(), { action: 'apply', file: text }, options);
+  const request = { action: 'apply', file: text } as const;
+  await turnBridgesOn(io, connect(), request, options);
+  await change(io, connect(), request, options);
 }
 
 async function protect(io: Io, client: Client, names: string[], options: Options): Promise<void> {
@@ -169,7 +191,7 @@ async function protect(io: Io, client: Client, names: string[], options: Options
   // --enforce does not turn the rules on: nothing has been seen on the bridges before, so it would deny everything.
   const onBridges =
     ['learn', 'trial', 'auto'].includes(request.action) || (request.action === 'add' && names.length > 0)
-      ? await includeBridges(io, client, names, options)
+      ? await turnBridgesOn(io, client, request, options)
       : [];
   if (!options.dryRun || onBridges.length === 0) return change(io, client, request, options);
   // The agent can plan for containers on bridges only once the rules are on.
