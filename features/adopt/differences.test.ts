@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import test from 'node:test';
-import { bridgeDifferences, hashDifferences, ruleDifferences } from './differences.ts';
+import { bridgeDifferences, hashDifferences, nameDifferences, ruleDifferences } from './differences.ts';
 import { CONFIG_HASH, PROJECT, SERVICE } from './docker.ts';
 
 test('status names an adopted project that has a bridge, its own or a shared one', () => {
@@ -23,6 +23,20 @@ test('status names an adopted project whose network has lost the hash by which C
     ]).length;
   assert.deepEqual([lines('2.31.0'), lines('5.5.1'), lines('2.9.0'), lines('1.29.2')], [1, 1, 0, 0]);
   assert.deepEqual([lines('5.5.1', { [CONFIG_HASH]: 'h' }), lines('5.5.1', { [PROJECT]: 'blog' })], [0, 0]);
+});
+
+test('status names the services of an adopted project that Compose has connected without their aliases', () => {
+  const projects = [{ name: 'shop', folder: '/shop', command: 'compose up -d db', networks: [], files: [] }];
+  const lines = (aliases: string[], more = {}, network = 'net') => {
+    const labels = { [PROJECT]: 'shop', [SERVICE]: 'db', [CONFIG_HASH]: 'h', ...more };
+    const db = { name: 'shop-db-1', labels, networks: new Map([[network, { aliases }]]) };
+    return nameDifferences(projects, [{ name: 'net', labels: { [PROJECT]: 'shop' } }], [db]).join();
+  };
+  assert.match(lines(['shop-db-1']), /DNS names db: run compose up -d --force-recreate db in \/shop$/);
+  const others = [{ 'com.docker.compose.oneoff': 'True' }, { [PROJECT]: 'blog' }].map((more) =>
+    lines([], more),
+  );
+  assert.deepEqual([lines(['db']), lines([], {}, 'proxy'), ...others], ['', '', '', '']);
 });
 
 test('status names written rules that a container lacks, until the user has changed them', () => {

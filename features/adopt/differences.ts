@@ -2,7 +2,7 @@
  * Produces the warnings of `weir status` for Compose projects that do not run as weir has set them up. The agent has
  * records of three things, and one pure function here checks each:
  * - "Moves": runs of `weir adopt` that have begun to replace a project's networks, and have not finished.
- * - Adopted projects, which `weir adopt` has switched from Docker's bridge to weir. On a bridge again, no rule applies.
+ * - Adopted projects, which `weir adopt` has switched from Docker's bridge to weir. Compose can take them back.
  * - "Written rules": labels that `weir policy suggest` has put into Compose files. They take effect only when the user
  *   recreates the containers, and they vanish with the file, as after a new clone.
  */
@@ -68,6 +68,30 @@ export function hashDifferences(
       ({ name, folder }) =>
         `Compose would not apply a change to the networks of the adopted project ${name}: take it down and up once, in ${folder}`,
     );
+}
+
+/**
+ * Returns a message for each adopted project whose containers do not have the names of their services. Compose leaves
+ * out all aliases when it connects them to a network that it has replaced.
+ */
+export function nameDifferences(
+  projects: readonly api.AdoptedProject[],
+  networks: readonly Labelled[],
+  running: readonly (Labelled & { networks: ReadonlyMap<string, { aliases: string[] }> })[],
+): string[] {
+  return projects.flatMap(({ name, folder, command }) => {
+    const own = networks.filter(({ labels }) => labels?.[PROJECT] === name);
+    const services = running.flatMap(({ labels = {}, networks: joined }) => {
+      const service = labels[SERVICE] ?? '';
+      const isNameless = own.some((each) => joined.get(each.name)?.aliases.includes(service) === false);
+      return labels[PROJECT] === name && CONFIG_HASH in labels && !isOneOff(labels) && isNameless
+        ? service
+        : [];
+    });
+    if (services.length === 0) return [];
+    const names = [...new Set(services)].toSorted().join(', ');
+    return `the adopted project ${name} has lost the DNS names ${names}: run ${command.replace(' up -d', '$& --force-recreate')} in ${folder}`;
+  });
 }
 
 type WrittenService = api.WrittenRules['services'][number];

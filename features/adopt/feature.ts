@@ -13,7 +13,13 @@ import { dockerSubsystem } from '../../driver/feature.ts';
 import { driverName } from '../../driver/index.ts';
 import { rulesForBridge } from '../../network/datapath/index.ts';
 import { networksSubsystem } from '../../network/feature.ts';
-import { bridgeDifferences, hashDifferences, moveDifferences, ruleDifferences } from './differences.ts';
+import {
+  bridgeDifferences,
+  hashDifferences,
+  moveDifferences,
+  nameDifferences,
+  ruleDifferences,
+} from './differences.ts';
 import { filtersBridge, innerRules } from './inner-rules.ts';
 import { AdoptionRecords } from './records.ts';
 import { readSmallFile } from './small-file.ts';
@@ -64,6 +70,7 @@ const adoptionSubsystem = defineSubsystem({
       return [
         ...bridgeDifferences(projects, networks),
         ...hashDifferences(projects, networks),
+        ...(projects.length > 0 ? nameDifferences(projects, networks, files.running()) : []),
         ...(rules.length > 0 ? ruleDifferences(rules, files.running(), readSmallFile) : []),
       ];
     };

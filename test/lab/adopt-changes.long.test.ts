@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict';
 import { renameSync } from 'node:fs';
 import { join } from 'node:path';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { peer } from '../support/peers.ts';
 import { composeAt, serves, Stack } from './adopt-lab.ts';
-import { importLabImage } from './containers.ts';
+import { statusOf } from './api.ts';
+import { importLabImage, reaches } from './containers.ts';
 import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 
@@ -63,6 +65,31 @@ for (const compose of ['2', '5']) {
     stack.write('compose.yaml', file(RICH, 'internal: true'));
     await stack.weir('adopt', '--yes');
     assert.deepEqual(await up(host, stack), closed('weir'));
+  });
+
+  test('rules hold after an up without the override file, and the advice restores the names', async (host, stack) => {
+    const db = `db:\n    ${serves('db')}\n    labels: { weir.ingress: 'web:80' }`;
+    const drift = async () => (await statusOf(host)).components['drift']?.message ?? '';
+    const passes = (name: string) =>
+      Promise.all(['web', 'guest'].map((from) => reaches(host, `shop-${from}-1`, name)));
+    await host.weir('bridges', 'off', '--yes');
+    await stack.weir('adopt', '--yes');
+    stack.write(
+      'compose.yaml',
+      file(RICH).replace('web:', `${db}\n  guest:\n    ${serves('guest')}\n  web:`),
+    );
+    await stack.compose('up', '-d');
+    await stack.compose('-f', 'compose.yaml', 'up', '-d');
+    assert.equal((await networkOf(host)).Driver, 'bridge');
+    assert.equal(await reaches(host, 'shop-guest-1', 'shop-db-1'), false);
+    await eventually(async () => assert.deepEqual(await passes('shop-db-1'), [true, false]));
+    await stack.weir('adopt', '--yes', '-p', 'shop');
+    await eventually(async () =>
+      assert.match(await drift(), /names.*run docker compose up -d --force-recreate in/),
+    );
+    await stack.compose('up', '-d', '--force-recreate');
+    assert.deepEqual(await passes('db'), [true, false]);
+    await eventually(async () => assert.match(await drift(), /^no differences/));
   });
 
   test('up applies a change to files that weir could not read', async (host, stack) => {

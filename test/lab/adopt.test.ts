@@ -201,6 +201,7 @@ test('status warns when an adopted stack runs on a bridge again, and an undo res
   rmSync(join(stack.folder, 'compose.override.yaml'));
   await stack.compose('up', '-d');
   assert.match(await drift(host), /adopted project shop runs on a bridge again \(.*shop_default/);
+  assert.match((await statusOf(host)).components['bridges']?.message ?? '', /^rules hold/);
   await stack.weir('adopt', '--yes');
   assert.match(await drift(host), /rules for .*db.* have vanished/);
   await stack.weir('policy', 'suggest', '--project', 'shop', '--forget');

@@ -21,6 +21,7 @@ import {
   usage,
 } from '../../../base/command/index.ts';
 import type { api } from '../../../base/core/index.ts';
+import { includeBridges } from '../../bridges/cli.ts';
 import { Docker } from '../docker.ts';
 import { type Outcome, recover, runMove, type Setting } from '../move/run.ts';
 import { Turns } from '../move/turns.ts';
@@ -118,6 +119,18 @@ async function carryOut(
   return results;
 }
 
+/**
+ * Turns the rules on Docker's bridges on. An `up` that does not read the file with weir's driver replaces the networks
+ * with bridges, which no driver can refuse, and the rules must outlast that.
+ */
+async function keepRules(io: Io, client: Client, { yes }: AdoptOptions): Promise<void> {
+  await includeBridges(io, client, [], { yes, allHosts: false }).catch((error: Error) =>
+    io.err(
+      `weir: without \`weir bridges on\`, rules end if Compose creates a bridge again: ${printable(error.message)}\n`,
+    ),
+  );
+}
+
 /** Undoes interrupted moves, so that the plan starts from a consistent state. */
 async function recoverAll(
   moves: readonly api.PendingMove[],
@@ -160,6 +173,8 @@ async function confirmAndCarryOut(
     throw new CommandError('nothing was changed');
   outliveTerminal();
   const results = await carryOut(plan, options, setting);
+  const hasMoved = plan.moves.some((move) => hasWork(move) && results.get(move)?.result === 'moved');
+  if (hasMoved && plan.action === 'adopt') await keepRules(io, setting.client, options);
   const moves = view.moves.map((move, at) => ({ ...move, ...results.get(plan.moves[at]!) }));
   if (options.output !== undefined) await show(io, options, { ...view, moves }, planText);
   return plan.skipped.length === 0 && [...results.values()].every(({ result }) => result === 'moved');

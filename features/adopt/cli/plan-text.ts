@@ -105,6 +105,7 @@ function moveLines(move: MoveView, action: Plan['action']): string[] {
       // the command with which the user starts the project, which the move does not change
       row('stays with', `${command}, in ${folder}`),
     ),
+    ...(action === 'adopt' ? [row('afterwards', "rules also hold on Docker's bridges of this host")] : []),
     ...findingLines,
   ];
 }
