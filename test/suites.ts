@@ -270,7 +270,7 @@ const LONG_LAB: Omit<Suite, 'part' | 'folder'>[] = [
     name: 'clusters',
     files: `churn cluster cluster-* encryption health lost-member managed-cluster native-routing own-networks small-mtu span-*
       swarm`,
-    peers: 'dockerd-28 release-9e541de7',
+    peers: 'compose dockerd-28 release-9e541de7',
     concerns: CLUSTER,
   },
   {

@@ -118,8 +118,8 @@ export class OwnNetworks {
    * create it with the new settings. weir refuses that and restores the old network, but the containers stay stopped.
    * To start them again, undo the change in the file and run `docker compose up -d --force-recreate`. To make the
    * change, first run `docker compose down` on all hosts. While weir restores the old network, for at most 10 seconds,
-   * it also refuses any other new cluster-wide network on this host. If that happens to a network that you have not
-   * changed, repeat the command.
+   * it also refuses a new cluster-wide network with other options on this host. If that is an unrelated network,
+   * repeat the command.
    */
   requireUnused(id: string, counts: (endpoint: EndpointView) => boolean = () => true): void {
     const members = this.#networkMembers(id).filter(counts);

@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after } from 'node:test';
 import type { api } from '../../base/core/index.ts';
+import { peer } from '../support/peers.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { IMAGE, reaches, start } from './containers.ts';
 import { DRIVER } from './driver.ts';
@@ -12,6 +13,7 @@ import { lab } from './lab-test.ts';
 import { until } from './run.ts';
 
 const NETWORK = 'shop_default';
+const ROUNDS = 9;
 let cluster: ClusterLab;
 let other: LabHost;
 
@@ -25,13 +27,17 @@ const project = lab(
 );
 after(() => cluster[Symbol.asyncDispose]());
 
-function compose(host: LabHost, mtu: number, ...command: string[]): Promise<string> {
+function fileOn(host: LabHost, mtu: number): string {
   const file = join(host.machine.folder, 'compose.json');
   const web = { image: IMAGE, command: ['httpd', '-f'], stop_signal: 'SIGKILL' };
   const driver_opts = { 'weir.span': 'cluster', 'com.docker.network.driver.mtu': String(mtu) };
   const networks = { default: { driver: DRIVER, ipam: { driver: DRIVER }, driver_opts } };
   writeFileSync(file, JSON.stringify({ services: { web }, networks }));
-  return host.compose('-p', 'shop', '-f', file, ...command);
+  return file;
+}
+
+function compose(host: LabHost, mtu: number, ...command: string[]): Promise<string> {
+  return host.compose('-p', 'shop', '-f', fileOn(host, mtu), ...command);
 }
 
 async function networksOf(host: LabHost): Promise<string[]> {
@@ -53,9 +59,10 @@ async function identitiesOf(host: LabHost): Promise<api.Identity[]> {
   return all.filter(({ labels }) => labels.includes('container:com.docker.compose.service=web'));
 }
 
-async function expectConnected(): Promise<void> {
-  const [endpoint] = await other.weirJson<api.Endpoint[]>('endpoint', 'list');
-  const ping = ['exec', 'shop_web_1', 'ping', '-c', '1', '-W', '1', endpoint!.ipv4];
+async function expectConnected(name = 'shop', client = 'shop_web_1'): Promise<void> {
+  const all = await other.weirJson<api.Endpoint[]>('endpoint', 'list');
+  const endpoint = all.find(({ network }) => network === `${name}_default`);
+  const ping = ['exec', client, 'ping', '-c', '1', '-W', '1', endpoint!.ipv4];
   await until(
     'the hosts are connected',
     async () => (await cluster.hosts[0]!.attemptDocker(...ping)).code === 0,
@@ -72,6 +79,41 @@ project.test('a service has one identity on both hosts', async (host) => {
       (await identitiesOf(each)).map(({ endpoints, nodes }) => ({ endpoints, nodes })),
       [{ endpoints: 2, nodes: ['node1', 'node2'] }],
     );
+});
+
+for (const [version, program] of Object.entries({
+  1: 'docker-compose',
+  5: join(peer('compose'), 'bin/docker-compose'),
+}))
+  project.test(
+    `\`down && up\` of Compose ${version} succeeds on one host, and on both at once`,
+    async (host) => {
+      const run = (on: LabHost, script: string): Promise<string> =>
+        on.run(['sh', '-c', script.replaceAll('compose', `${program} -p again -f ${fileOn(on, 1400)}`)], {
+          env: { DOCKER_HOST: `unix://${on.dockerSocket}` },
+        });
+      for (let round = 0; round < ROUNDS; round++) {
+        const hosts = round % 3 === 2 ? [host] : cluster.hosts;
+        await Promise.all(hosts.map((each) => run(each, 'compose down && compose up -d')));
+      }
+      await expectConnected('again', await run(host, 'compose ps -q'));
+      for (const each of cluster.hosts) await run(each, 'compose down');
+      for (const each of cluster.hosts)
+        await until('it is removed', async () => !(await each.docker('network', 'ls')).includes('again'));
+    },
+  );
+
+project.test('a new network appears although Compose is attached to another project', async (host) => {
+  const attached = other.compose('-p', 'attached', '-f', fileOn(other, 1400), 'up');
+  await until('it runs', async () => (await other.docker('ps')).includes('attached'));
+  const infra = (...words: string[]) => host.compose('-p', 'infra', '-f', fileOn(host, 1400), ...words);
+  await infra('up', '-d');
+  await until('it appears', async () => (await other.docker('network', 'ls')).includes('infra'), 7_000);
+  await Promise.all([
+    infra('down'),
+    other.compose('-p', 'attached', '-f', fileOn(other, 1400), 'down'),
+    attached,
+  ]);
 });
 
 project.test('changed options are refused while another host has containers', async (host) => {

@@ -4,7 +4,6 @@
  * search is skipped.
  */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
-import { uptime } from 'node:os';
 import { setImmediate as yieldToLoop } from 'node:timers/promises';
 import { hostProc } from './host-view.ts';
 
@@ -73,17 +72,14 @@ export function argumentsOfProgram(name: string): string[][] {
   return runsOfProgram(name).map(({ args }) => args);
 }
 
-/** The same, with the time since each process has started. */
-export function runsOfProgram(name: string): { args: string[]; ageMs: number }[] {
-  return processesNamed(name).flatMap(
-    (pid) =>
-      tryRead(() => {
-        // Field 22 is the start, in hundredths of a second since the boot. Field 2, the name, may contain spaces.
-        const start = readFileSync(procPath(pid, 'stat'), 'utf8').split(') ').at(-1)!.split(' ')[19];
-        const args = readFileSync(procPath(pid, 'cmdline'), 'utf8').split('\0');
-        return { args, ageMs: uptime() * 1000 - Number(start) * 10 };
-      }) ?? [],
-  );
+/** The same, with the environment and the working directory of each process. */
+export function runsOfProgram(name: string): { args: string[]; env: string[]; folder: string }[] {
+  return processesNamed(name).map((pid) => {
+    const words = (file: string): string[] =>
+      tryRead(() => readFileSync(procPath(pid, file), 'utf8').split('\0')) ?? [];
+    const folder = tryRead(() => readlinkSync(procPath(pid, 'cwd'))) ?? '/';
+    return { args: words('cmdline'), env: words('environ'), folder };
+  });
 }
 
 /**

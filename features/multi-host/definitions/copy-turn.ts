@@ -4,21 +4,19 @@
  * And if the copy appears between Compose's lookup and its creation, any Docker refuses the creation.
  *
  * Docker does not tell a driver the name of a new network. So the copy yields to every client, which never fails for it:
- * - It does not begin while a client creates a network, nor, if it is of Compose, while Compose starts a project.
+ * - It does not begin while a client creates a network, nor while Compose starts the project of this network.
  * - If a client begins before Docker has passed the copy to the driver, the driver refuses the copy.
  * - If a client begins later, the driver holds the client until the copy is removed again.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Clock, UserError } from '../../../base/core/index.ts';
-import { runsOfProgram } from '../../../base/kernel/index.ts';
 import type { SubnetClaims } from '../../../cluster/index.ts';
 import type { Network, Networks, NetworkSettings, NetworkSpecs } from '../../../network/endpoint/index.ts';
-import { COPY_LABEL, isRequestFor, type SharedNetwork } from './network-record.ts';
+import { isComposeStarting } from './compose-runs.ts';
+import { COPY_LABEL, isMesh, isRequestFor, type SharedNetwork } from './network-record.ts';
 
-/** The longest time for which a copy waits for Compose, which may be busy with another project. */
-const COMPOSE_WAIT_MS = 30_000;
-/** The age up to which a Compose may still pull or build images. An older one is attached to its containers. */
-const COMPOSE_START_MS = 600_000;
+/** The longest time for which a copy waits for Compose. The refusal of returning-networks.ts must outlast it. */
+const COMPOSE_WAIT_MS = 8_000;
 /** The age up to which a network without a name is expected to get one. */
 const NAMELESS_MS = 15_000;
 /** The longest time for which a client is held. Docker waits 30 seconds for a driver. */
@@ -40,15 +38,6 @@ interface Copy {
   /** Whether the driver has accepted it, and whether it has seen a client's network since its start. */
   isAccepted?: true;
   isOvertaken?: true;
-}
-
-/** Whether Compose may be about to create networks: on this host, or on another machine through SSH. */
-function isComposeStarting(): boolean {
-  const isRunning = (program: string, commands: readonly string[]): boolean =>
-    runsOfProgram(program).some(
-      ({ args, ageMs }) => ageMs < COMPOSE_START_MS && args.some((word) => commands.includes(word)),
-    );
-  return isRunning('docker-compose', ['up', 'create', 'run']) || isRunning('docker', ['dial-stdio']);
 }
 
 export class CopyTurn {
@@ -120,7 +109,8 @@ export class CopyTurn {
   }
 
   #awaitsCompose(spec: SharedNetwork): boolean {
-    if (!('com.docker.compose.project' in spec.Labels) || !isComposeStarting()) {
+    // A mesh network of Compose could not adopt the cluster's subnet, so Compose is better off with the copy.
+    if (isMesh(spec) || !isComposeStarting(spec)) {
       this.#waiting.delete(spec);
       return false;
     }

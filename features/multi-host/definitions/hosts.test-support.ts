@@ -90,7 +90,8 @@ class FakeDocker implements NetworkSpecs {
 
 export async function openHost(name: string, shared: Store, cidr = '10.210.0.0/16') {
   const [local, log] = [localStore(), silentLog];
-  const state = { now: 0, isUsed: false, others: [] as ReturnType<NetworkSubnetsOptions['nodes']['list']> };
+  const others: ReturnType<NetworkSubnetsOptions['nodes']['list']> = [];
+  const state = { now: 0, isUsed: false, users: [] as string[], others };
   const clock = { now: () => state.now };
   const claims = new Claims({ local, shared, id: name, name, log });
   const [slices, subnetClaims] = [new Slices(claims, shared), new SubnetClaims(claims, shared, clock)];
@@ -110,7 +111,7 @@ export async function openHost(name: string, shared: Store, cidr = '10.210.0.0/1
   const subnets = new NetworkSubnets({ shared, networks, ipam, nodes, endpoints: { addSubnets } });
   const cluster = new ClusterNetworks({
     ...{ shared, local, networks, docker, subnets, log, clock, creations: subnetClaims },
-    ...{ usersOf: async () => [], isUsedHere: () => state.isUsed, onRemoved: async () => {} },
+    ...{ usersOf: async () => state.users, isUsedHere: () => state.isUsed, onRemoved: async () => {} },
     ...{ confirm: () => claims.confirm(), claim: async () => [], release: (each) => slices.release(each) },
   });
   answerRequests(networks, cluster, subnets, subnetClaims);

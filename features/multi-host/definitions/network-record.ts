@@ -56,16 +56,22 @@ export function hasSameOptions(...specs: [Options, Options]): boolean {
   return isDeepStrictEqual(a, b);
 }
 
+export function isMesh({ Options }: DockerNetworkSpec): boolean {
+  return Options['weir.span'] === 'mesh';
+}
+
+/** Whether a new network has the options of a specification. */
+export function hasOptionsOf({ internal, options }: NetworkSettings, spec: DockerNetworkSpec): boolean {
+  return hasSameOptions({ ...spec, Internal: internal, Options: options }, spec);
+}
+
 /** Whether a new network has the subnets and options of a specification. */
-export function isRequestFor(
-  { pools, internal, options }: NetworkSettings,
-  spec: DockerNetworkSpec,
-): boolean {
+export function isRequestFor(request: NetworkSettings, spec: DockerNetworkSpec): boolean {
   const subnets = specSubnets(spec);
   return (
     subnets.length > 0 &&
-    subnets.every((subnet) => pools.includes(subnet)) &&
-    hasSameOptions({ ...spec, Internal: internal, Options: options }, spec)
+    subnets.every((subnet) => request.pools.includes(subnet)) &&
+    hasOptionsOf(request, spec)
   );
 }
 

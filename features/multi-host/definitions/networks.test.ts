@@ -54,7 +54,7 @@ async function open() {
     creations: { isCreating: false, requests: 0 },
     subnets: {
       ...{ record: (origin, spec) => ({ ...spec, origin }), adopt: async () => false },
-      ...{ compare: async () => [], canGrow: () => false },
+      ...{ compare: async () => [], canGrow: () => false, canAdopt: () => false },
     },
   });
   await cluster.open(() => {});

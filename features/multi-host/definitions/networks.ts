@@ -31,10 +31,12 @@ import {
   type NetworkSpecs,
   usedSubnets,
 } from '../../../network/endpoint/index.ts';
+import { isComposeStarting } from './compose-runs.ts';
 import { CopyTurn } from './copy-turn.ts';
 import {
   type Common,
   COPY_LABEL,
+  hasOptionsOf,
   hasSameOptions,
   isRequestFor,
   originField,
@@ -50,7 +52,7 @@ export interface ClusterNetworksOptions {
   local: Store;
   networks: Networks;
   docker: NetworkSpecs;
-  subnets: Pick<NetworkSubnets, 'record' | 'adopt' | 'compare' | 'canGrow'>;
+  subnets: Pick<NetworkSubnets, 'record' | 'canAdopt' | 'adopt' | 'compare' | 'canGrow'>;
   /** Shows whether a client of Docker is creating networks. */
   creations: Pick<SubnetClaims, 'isCreating' | 'requests'>;
   /** Returns the other hosts that have containers on a network, running or not. */
@@ -189,7 +191,10 @@ export class ClusterNetworks {
     );
     const checked = Promise.allSettled(removed.map((network) => this.#keepIfUsed(network)));
     await Promise.race([checked, sleep(CHECK_MS, undefined, { ref: false })]);
-    this.#returning.requireNone();
+    const { subnets } = this.#options;
+    this.#returning.requireUnchanged(
+      (spec) => hasOptionsOf(request, spec) && subnets.canAdopt(request.pools, spec),
+    );
   }
 
   /** Publishes, creates and removes networks, so that this host has those of the cluster. */
@@ -308,6 +313,7 @@ export class ClusterNetworks {
     const current = this.#options.networks.get(id);
     if (current.standIns === undefined && !isDeepStrictEqual(specAddresses(own), specAddresses(spec)))
       return this.#replace(network, spec, 'another gateway or address range');
+    if (!isShared) this.#returning.handleCreated(name);
     this.#common.set(name, { id, name, subnets: usedSubnets(current), ...originField(spec) });
     this.#problems.delete(name);
   }
@@ -351,7 +357,7 @@ export class ClusterNetworks {
       });
     else if (this.#isStillInCluster(network)) {
       await shared.delete(PREFIX + name);
-      this.#wanted?.delete(name);
+      this.#forgetWanted(name);
     }
     await this.#forget(network, this.#wanted?.has(name) !== true);
   }
@@ -363,8 +369,8 @@ export class ClusterNetworks {
   async #keepIfUsed(network: Common): Promise<string[]> {
     const hosts = this.#isStillInCluster(network) ? await this.#options.usersOf(network.name) : [];
     // The ID is checked, because `compare` may have created the network again in the meantime.
-    if (hosts.length > 0 && this.#common.get(network.name)?.id === network.id)
-      this.#returning.add(network.name, hosts);
+    const spec = this.#wanted?.get(network.name);
+    if (spec && this.#common.get(network.name)?.id === network.id) this.#returning.add(spec, hosts);
     return hosts;
   }
 
@@ -395,6 +401,8 @@ export class ClusterNetworks {
       if ((await shared.get(PREFIX + name)) !== undefined) return; // the watch is behind
       try {
         if (isUsedHere(network)) throw new Error('this host has containers on it');
+        if (await docker.read(id).then(isComposeStarting, () => false))
+          throw new Error('Compose is starting its project');
         await docker.remove(id);
         return;
       } catch (error) {
@@ -477,9 +485,15 @@ export class ClusterNetworks {
       this.#wanted = new Map();
       for (const entry of event.entries) this.#rememberWanted(entry);
     } else if (event.type === 'put') this.#rememberWanted(event.entry);
-    else this.#wanted?.delete(event.key.slice(PREFIX.length));
+    else this.#forgetWanted(event.key.slice(PREFIX.length));
     for (const name of this.#problems.keys())
       if (this.#wanted?.has(name) !== true) this.#problems.delete(name);
+  }
+
+  #forgetWanted(name: string): void {
+    const spec = this.#wanted?.get(name);
+    if (spec !== undefined) this.#returning.add(spec, []);
+    this.#wanted?.delete(name);
   }
 
   #rememberWanted({ key, value }: Entry): void {

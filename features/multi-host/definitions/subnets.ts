@@ -20,7 +20,14 @@ import {
   type Networks,
   usedSubnets,
 } from '../../../network/endpoint/index.ts';
-import { type Common, COPY_LABEL, type SharedNetwork, specAddresses, specSubnets } from './network-record.ts';
+import {
+  type Common,
+  COPY_LABEL,
+  isMesh,
+  type SharedNetwork,
+  specAddresses,
+  specSubnets,
+} from './network-record.ts';
 
 export interface NetworkSubnetsOptions {
   shared: Store;
@@ -48,22 +55,31 @@ export class NetworkSubnets {
     return this.#completed(id, record);
   }
 
+  /** Whether a new network with these subnets can use those of `spec`, because its user has chosen no others. */
+  canAdopt(pools: readonly string[], spec: SharedNetwork): boolean {
+    const wanted = specSubnets(spec);
+    const plain = { ...spec, IPAM: { ...spec.IPAM, Config: wanted.map((Subnet) => ({ Subnet })) } };
+    return (
+      !isMesh(spec) &&
+      wanted.length === pools.length &&
+      isDeepStrictEqual(specAddresses(plain), specAddresses(spec)) &&
+      pools.every((subnet) => wanted.includes(subnet) || this.#options.ipam.isAutomatic(subnet))
+    );
+  }
+
   /**
    * Gives a network the subnets of the cluster's network of its name. Resolves to false if the user has chosen its
    * subnets, if it has given out addresses, or if this host cannot have the cluster's subnets.
    */
   async adopt(id: string, spec: SharedNetwork): Promise<boolean> {
     const { networks, ipam } = this.#options;
-    const { pools, standIns, isMesh } = networks.get(id);
+    const { pools, standIns, isMesh: isOfMesh } = networks.get(id);
+    if (standIns !== undefined || isOfMesh === true || !this.canAdopt(pools, spec)) return false;
     const wanted = specSubnets(spec);
-    const plain = { ...spec, IPAM: { ...spec.IPAM, Config: wanted.map((Subnet) => ({ Subnet })) } };
-    if (standIns !== undefined || isMesh === true || wanted.length !== pools.length) return false;
-    if (!isDeepStrictEqual(specAddresses(plain), specAddresses(spec))) return false;
     const own = pools.filter((subnet) => !wanted.includes(subnet));
     // The one address of an unused subnet is the gateway.
-    const isUnused = (subnet: string): boolean =>
-      ipam.isAutomatic(subnet) && ipam.list().some((row) => row.cidr === subnet && row.allocated <= 1);
-    if (!own.every(isUnused)) return false;
+    if (!own.every((subnet) => ipam.list().some((row) => row.cidr === subnet && row.allocated <= 1)))
+      return false;
     try {
       for (const subnet of wanted) await this.#addToPool(id, subnet);
     } catch (error) {
