@@ -11,7 +11,11 @@ import { KEY, SharedSetting } from './shared-setting.ts';
 
 const ON = { phase: 'on', step: 1, generations: [1] };
 const [PUBLIC, PRIVATE] = ['203.0.113.1', '10.0.0.1'];
-const UNENCRYPTED = { code: 'CLUSTER_UNENCRYPTED', message: /203\.0\.113\.1 is a public address/ };
+const UNENCRYPTED = {
+  code: 'CLUSTER_UNENCRYPTED',
+  message: /203\.0\.113\.1 is a public address/,
+  hint: /weir\.yaml.*restart/,
+};
 
 async function clusterOf(addresses: readonly string[], setting?: object): Promise<Store> {
   const shared = memoryStore();

@@ -15,7 +15,7 @@ import { isSetting, isWanted, OFF, type Setting } from './setting.ts';
 import { KEY, type SharedSetting } from './shared-setting.ts';
 import { requireWireguard } from './wireguard.ts';
 
-export const CONSENT = 'set `allow-unencrypted: true`';
+export const CONSENT = 'set `allow-unencrypted: true` in /etc/weir/weir.yaml and restart the agent';
 
 export interface Newcomer {
   config: Pick<NetworkConfig, 'allowUnencrypted'>;
@@ -36,7 +36,8 @@ export function findPublic(addresses: readonly (string | undefined)[]): string |
  * encrypts and this host cannot, and with UserError CLUSTER_UNENCRYPTED.
  * @error CLUSTER_UNENCRYPTED A host cannot join, because the cluster does not encrypt, and the host or another one has a
  * public address. Run `weir cluster encryption on` on a host of the cluster, or join with private addresses. If you trust
- * the network between the hosts, set `allow-unencrypted: true` on the new host.
+ * the network between the hosts, set `allow-unencrypted: true` in `/etc/weir/weir.yaml` of the new host, and restart its
+ * agent.
  */
 export async function admitToEncryption(
   shared: Store,
@@ -57,7 +58,7 @@ export async function admitToEncryption(
       throw new UserError(
         'CLUSTER_UNENCRYPTED',
         `the cluster does not encrypt, and ${exposed} is a public address`,
-        { hint: `run \`weir cluster encryption on\` on one of its hosts, or ${CONSENT} on this one` },
+        { hint: `run \`weir cluster encryption on\` on one of its hosts, or on this one ${CONSENT}` },
       );
     await requireEncryption(check, `a cluster on the public address ${exposed} encrypts`, `, or ${CONSENT}`);
     const on: Setting = { phase: 'on', step: setting.step + 1, generations: [1] };
