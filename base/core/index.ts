@@ -55,3 +55,4 @@ export { findReplacedFiles, replacedFilesWarning } from './replaced-files.ts';
 export { runProgram } from './run-program.ts';
 export { STORE_REFUSAL_FILE } from './store-refusal.ts';
 export { PrefixTable } from './prefix-table.ts';
+export { readSmallFile } from './small-file.ts';

@@ -6,7 +6,7 @@
  *
  * The agent also compares the records with what Docker runs, for the warnings of `weir status` (differences.ts).
  */
-import { parseCidr, type Routes } from '../../base/core/index.ts';
+import { parseCidr, readSmallFile, type Routes } from '../../base/core/index.ts';
 import { defineSubsystem, type Feature, storeSubsystem } from '../../base/feature/index.ts';
 import { readChains } from '../../base/kernel/index.ts';
 import { dockerSubsystem } from '../../driver/feature.ts';
@@ -22,7 +22,6 @@ import {
 } from './differences.ts';
 import { filtersBridge, innerRules } from './inner-rules.ts';
 import { AdoptionRecords } from './records.ts';
-import { readSmallFile } from './small-file.ts';
 
 export { innerRules };
 export { requireNoStacks } from './removal.ts';

@@ -2,8 +2,8 @@
  * Finds the sites that a reverse proxy would lose by a move to weir. If a container does not name its port, Traefik and
  * nginx-proxy look it up in Docker's API, which lists no ports for the networks of a plugin. weir's own socket does.
  */
+import { readSmallFile } from '../../../base/core/index.ts';
 import { type Container, endpointsOf, nameOf, PROJECT, SERVICE } from '../docker.ts';
-import { readSmallFile } from '../small-file.ts';
 import type { Finding } from './plan.ts';
 
 export const DOCKER_SOCKET = /^(\/var)?\/run\/docker\.sock$/;

@@ -1,13 +1,14 @@
 /**
  * Finds out whether Compose is starting the project of a network on this host. Docker tells a driver nothing before it
- * creates a network, so this looks at the processes. It misses a remote Compose, and a project that only a file names.
+ * creates a network, so this looks at the processes. It misses a Compose on another machine.
  */
 import { basename, dirname, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { readSmallFile } from '../../../base/core/index.ts';
 import { runsOfProgram } from '../../../base/kernel/index.ts';
 import type { DockerNetworkSpec } from '../../../network/endpoint/index.ts';
 
-const VARIABLE = 'COMPOSE_PROJECT_NAME=';
+const USUAL_FILES = ['docker-compose.yaml', 'docker-compose.yml', 'compose.yml', 'compose.yaml'];
 const OPTIONS = {
   'project-name': { type: 'string', short: 'p' },
   'project-directory': { type: 'string' },
@@ -19,11 +20,14 @@ function startedProject({ args, env, folder }: ReturnType<typeof runsOfProgram>[
   const command = args.findIndex((word) => ['up', 'create', 'run'].includes(word));
   if (command === -1) return undefined;
   const { values } = parseArgs({ args: args.slice(0, command), options: OPTIONS, strict: false });
-  const directory = values['project-directory'] ?? dirname(String(values.file?.[0] ?? ''));
+  const files = values.file?.map((file) => resolve(folder, String(file)));
+  const directory = resolve(folder, String(values['project-directory'] ?? dirname(files?.[0] ?? '')));
+  const read = (file: string): string => readSmallFile(resolve(directory, file));
   const name =
     values['project-name'] ||
-    env.find((each) => each.startsWith(VARIABLE))?.slice(VARIABLE.length) ||
-    basename(resolve(folder, String(directory)));
+    /^COMPOSE_PROJECT_NAME=["']?([\w-]+)/m.exec([...env, read('.env')].join('\n'))?.[1] ||
+    /^name: *["']?([\w-]+)/m.exec((files ?? USUAL_FILES).map(read).toReversed().join('\n'))?.[1] ||
+    basename(directory);
   return String(name)
     .toLowerCase()
     .replaceAll(/^[^a-z\d]+|[^\w-]/g, '');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempDisposableSync, symlinkSync } from 'node:fs';
+import { mkdirSync, mkdtempDisposableSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -22,13 +22,14 @@ async function open(Labels = {}) {
 
 /** Runs `work` beside a process that has the name of Compose and these arguments, in a folder of this name. */
 async function withCompose(
-  { args = 'up', name = 'shop', env = {} },
+  { args = 'up', name = 'shop', env = {}, files = {} as Record<string, string> },
   work: () => Promise<unknown>,
 ): Promise<void> {
   using top = mkdtempDisposableSync(join(tmpdir(), 'weir-compose-'));
   const [program, cwd] = [join(top.path, 'docker-compose'), join(top.path, name)];
   symlinkSync('/bin/sh', program);
   mkdirSync(cwd);
+  for (const [file, text] of Object.entries(files)) writeFileSync(join(cwd, file), text);
   const child = spawn(program, ['-c', 'echo; read line', ...args.split(' ')], { cwd, env });
   await once(child.stdout, 'data');
   await work().finally(() => (child.kill(), once(child, 'exit')));
@@ -59,6 +60,8 @@ test('a copy waits only for a Compose that starts the project of its network, an
     [{ name: 'Shop!' }, 0],
     [{ name: 'blog' }, 1],
     [{ args: 'down' }, 1],
+    [{ name: 'blog', files: { 'compose.yaml': 'name: "shop"' } }, 0],
+    [{ files: { 'compose.yaml': 'name: shop', '.env': 'COMPOSE_PROJECT_NAME=blog' } }, 1],
     [{ args: '-p blog up' }, 1],
     [{ name: 'blog', args: '--project-name=shop run -p 80 web' }, 0],
     [{ name: 'blog', args: '-f ../shop/a.yaml -f b.yaml up' }, 0],

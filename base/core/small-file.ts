@@ -1,6 +1,6 @@
 /** Reads files that belong to a user or a container, who could replace one with a pipe to block the reader. */
 import { existsSync, statSync } from 'node:fs';
-import { readHostFile } from '../../base/core/index.ts';
+import { readHostFile } from './resolv-conf.ts';
 
 const MAX_FILE_BYTES = 4 << 20;
 
