@@ -35,9 +35,11 @@ const CLUSTER = 'cluster features/multi-host base/kvstore/etcd network/datapath/
 const PROXY = 'features/l7 policy/requests network/datapath/proxy bpf/lib/l7';
 const DELIVERY = 'packaging bin scripts package.json package-lock.json';
 
-/** Each further process would load and optimize the modules again, so there are three of about the same duration. */
+/** Each further process would load and optimize the modules again, so there are only a few. */
 const UNIT: Omit<Suite, 'part'>[] = [
   { name: 'units that replace the timers', files: 'features/kubernetes/client/view' },
+  // Its tests start thousands of programs, which is faster from a small process.
+  { name: 'sandboxes', files: 'features/sandbox/*', sharesProcess: 'always' },
   { name: 'features', files: 'features/*', sharesProcess: 'always' },
   { name: 'base, cluster and observe', files: 'base/* cluster/* observe/*', sharesProcess: 'always' },
   {

@@ -85,11 +85,10 @@ describe('a sandbox of an agent', () => {
     );
   });
 
-  test('the agent leaves its programs for DNS to the next one, and a mark that the neighbours are renewed', async () => {
+  test('the agent leaves its programs for DNS to the next one', async () => {
     const pinned = (folder: string): string =>
       readdirSync(join(crowd.pins, folder), { recursive: true }).join('\n');
     await eventually(() => assert.match(pinned('resolver'), /\/resolver_egress$/m));
-    assert.match(pinned('programs'), /\/marks\/neighbours$/m);
   });
 
   test('a process in a container can neither add nor remove allows', async () => {

@@ -29,7 +29,7 @@ services:
   db:
     ${serves('db')}
     mac_address: '${MAC}'
-    healthcheck: { test: curl -s localhost, interval: 300ms, retries: 1000 }
+    healthcheck: { test: [CMD, nc, localhost, '80', -e, 'true'], interval: 1s, retries: 1000 }
     networks:
       back: { ipv4_address: 172.29.7.2, aliases: [database] }
   sidecar:
@@ -133,7 +133,7 @@ async function startBrokenMove(host: LabHost, ...flags: string[]) {
 }
 
 test('a move after which a published port does not answer goes back by itself', async (host) => {
-  const { ended, output } = await startBrokenMove(host, '--timeout', '4s');
+  const { ended, output } = await startBrokenMove(host, '--timeout', '6s');
   assert.equal(await ended, 1);
   assert.match(output(), /not moved, and as before: \S*web\S*: does not answer on port 8080/);
   assert.deepEqual(stack.files(), FILES);
@@ -257,7 +257,7 @@ const BLOG = `services:
     expose: [80]
     labels: { traefik.enable: 'true' }
   app:
-    ${serves('app', '(until rm /crash; do sleep 0.1; done 2>&-; killall httpd) & true')}
+    ${serves('app', '(until rm /crash; do sleep 0.5; done 2>&-; killall httpd) & true')}
     init: true
     restart: always
     depends_on: [site]

@@ -102,7 +102,7 @@ lab.test(
   },
 );
 
-lab.test('a sandbox says when it stays behind, and follows another remote only when asked', async () => {
+lab.test.long('a sandbox says when it stays behind, and follows another remote only when asked', async () => {
   await me.run('git commit -q --allow-empty -m newer; git remote set-url origin git@git.example:acme/lib');
   assert.match((await me.attempt(inside('true'))).stderr, /is for git.example\/acme\/shop, .*--reset-rules/);
   const output = await me.run(inside('git remote get-url origin', '--reset-rules --yes'));

@@ -80,7 +80,8 @@ async function runParts(context: Context, extent: Extent, hasGate: boolean): Pro
   const lanes = extent === 'long' ? LONG_LANES : { lab: LAB_LANES, others: 3 };
   const others = async (): Promise<void> => {
     if (hasGate) await runner.step('gate', ['scripts/gate']);
-    for (const name of ['unit', 'api', 'packets'] as const)
+    // The api tests also wait, so they come while the lab runs. Those that only compute keep the cores busy at the end.
+    for (const name of ['api', 'unit', 'packets'] as const)
       await runner.run({
         name,
         files: filesOf(context, name, extent),

@@ -46,23 +46,24 @@ const COMPOSE = `services:
     labels: ['weir.ingress=front:80']
 `;
 
-step(
-  'weir adopt moves a stack beside all features, puts its labels into force, and moves it back',
-  async (site) => {
-    const [host] = site.hosts;
-    const stack = new Stack(host, 'moved', { 'compose.yaml': COMPOSE });
-    await stack.compose('up', '-d');
-    const { front, back } = await containersOf(host);
-    const page = (): Promise<string> => host.runIn(front!.id, 'curl', '-s', ...CURL_RETRY, 'back');
-    await stack.weir('adopt', '--yes');
-    assert.equal(await page(), 'back');
-    assert.ok(await isDenied(host, front!.id, await addressOf(host, back!.id, 'moved_default'), 81));
-    await expectPromises(site);
-    await stack.weir('adopt', '--undo', '--yes');
-    assert.deepEqual([(await driversOf(host))['moved_default'], await page()], ['bridge', 'back']);
-    await stack.compose('down');
-  },
-);
+if (isLong)
+  step(
+    'weir adopt moves a stack beside all features, puts its labels into force, and moves it back',
+    async (site) => {
+      const [host] = site.hosts;
+      const stack = new Stack(host, 'moved', { 'compose.yaml': COMPOSE });
+      await stack.compose('up', '-d');
+      const { front, back } = await containersOf(host);
+      const page = (): Promise<string> => host.runIn(front!.id, 'curl', '-s', ...CURL_RETRY, 'back');
+      await stack.weir('adopt', '--yes');
+      assert.equal(await page(), 'back');
+      assert.ok(await isDenied(host, front!.id, await addressOf(host, back!.id, 'moved_default'), 81));
+      await expectPromises(site);
+      await stack.weir('adopt', '--undo', '--yes');
+      assert.deepEqual([(await driversOf(host))['moved_default'], await page()], ['bridge', 'back']);
+      await stack.compose('down');
+    },
+  );
 
 /** Sends JSON from the machine outside to the first host. Returns the answer, "refused", or the error of curl. */
 async function post({ world }: Site, target: string, body: object, flags: string[] = []): Promise<string> {

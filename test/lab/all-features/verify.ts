@@ -6,6 +6,8 @@ import { sleep } from '../run.ts';
 import { DENIED, type Site } from './site.ts';
 
 const RECOVERY_MS = 240_000;
+/** A round starts about a hundred clients. Without a pause, they would take the CPU from the hosts that recover. */
+const PAUSE_MS = 3000;
 /** This warning is about the past, and excuses nothing. */
 const RESTARTED =
   /^(revision \d+, \d+ rules, mode \w+; )?(the (\w+ proxy|resolver) ended unexpectedly \d+ s ago and was restarted(; )?)+$/;
@@ -68,6 +70,6 @@ export async function expectPromises(site: Site): Promise<void> {
     if (excuses.length === 0)
       return assert.deepEqual(broken, [], 'promises are broken, and the status is Ok');
     assert.ok(Date.now() < deadline, `the hosts do not recover:\n${[...excuses, ...broken].join('\n')}`);
-    await sleep(500);
+    await sleep(PAUSE_MS);
   }
 }
