@@ -1,21 +1,15 @@
 import assert from 'node:assert/strict';
-import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { temporaryFolder } from '../base/core/folder.test-support.ts';
 import { CachedScript, CODE_CACHE, guessRunDir } from './code-cache.ts';
 import { loadConfig } from './config/config.ts';
 
-function scratch(context: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-code-'));
-  context.after(() => rmSync(folder, { recursive: true }));
-  return folder;
-}
-
 /** Returns a script whose code is saved. `start` runs a copy, because V8 remembers what it has compiled for a path. */
 function savedScript(context: TestContext) {
-  const runDir = scratch(context);
+  const runDir = temporaryFolder(context);
   const folder = join(runDir, CODE_CACHE);
   mkdirSync(folder, { mode: 0o700 });
   let starts = 0;
@@ -70,7 +64,10 @@ test('a start works if its code cannot be saved', (context) => {
 });
 
 test('the code is looked for in the run-dir of a flag, a variable, the file or the default', (context) => {
-  const [file, empty] = [join(scratch(context), 'weir.yaml'), join(scratch(context), 'weir.yaml')];
+  const [file, empty] = [
+    join(temporaryFolder(context), 'weir.yaml'),
+    join(temporaryFolder(context), 'weir.yaml'),
+  ];
   writeFileSync(file, '# run-dir: /no\nrun-dir: "/run/file" # here\n');
   writeFileSync(empty, '');
   const cases: [string[], Record<string, string>][] = [

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../base/core/folder.test-support.ts';
 import { silentLog } from '../base/core/index.ts';
 import { sketchOf } from '../base/core/sketch.test-support.ts';
 import type { Environment } from '../base/feature/index.ts';
@@ -12,8 +12,7 @@ import { JOURNAL_FOLDER } from './record-journal.ts';
 import type { ClusterConfig } from './settings.ts';
 
 test('a host that has left its cluster deletes its copy of the records, and their journals', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-left-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(t);
   const local = await openEmbeddedStore({ file: join(folder, 'store.json'), log: silentLog });
   await local.put('cluster/containers/two/10.77.0.2', {});
   mkdirSync(join(folder, JOURNAL_FOLDER));

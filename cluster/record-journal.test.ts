@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
-import { appendFileSync, existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, existsSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../base/core/folder.test-support.ts';
 import { RecordJournal } from './record-journal.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-journal-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 
 test('an incompletely written change does not hide the changes around it', () => {
   const path = join(folder, 'new', 'torn');

@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdtempSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, mock, test } from 'node:test';
+import { mock, test } from 'node:test';
+import { temporaryFolder } from '../base/core/folder.test-support.ts';
 import { silentLog } from '../base/core/index.ts';
 import { openEmbeddedStore } from '../base/kvstore/index.ts';
 import type { Store } from '../base/kvstore/index.ts';
 import { SharedRecords } from './shared-records.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-records-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 
 /** Returns the options of a host whose journal no earlier process has written. */
 function optionsOf(store: Store, node: string, local = store) {

@@ -1,10 +1,9 @@
 /** A real server of Hubble's API in a temporary folder, and gRPC clients for it. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import type { TestContext } from 'node:test';
 import { Client, type ClientReadableStream, credentials } from '@grpc/grpc-js';
+import { temporaryFolder } from '../base/core/folder.test-support.ts';
 import { type api, silentLog } from '../base/core/index.ts';
 import type { FlowSource } from './flow-source.ts';
 import type { Message } from './hubble/flow.ts';
@@ -41,12 +40,6 @@ export function connect(
       return client.makeServerStreamRequest(path, () => bytes, responseDeserialize as () => Message, request);
     },
   };
-}
-
-export function temporaryFolder(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-hubble-'));
-  t.after(() => rmSync(folder, { recursive: true }));
-  return folder;
 }
 
 export async function serve(

@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from './folder.test-support.ts';
 import { findReplacedFiles } from './replaced-files.ts';
 
 test('names the program and the libraries of a process once an update has replaced them', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-replaced-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   const install = (source: string, name: string): void => {
     copyFileSync(source, join(folder, 'new'));
     renameSync(join(folder, 'new'), join(folder, name));

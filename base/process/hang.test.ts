@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
+import { temporaryFolder } from '../core/folder.test-support.ts';
 import { hangDetector, hangs, type Sample } from './hang.ts';
-import { idleProcess, temporaryFolder } from './process.test-support.ts';
+import { idleProcess } from './process.test-support.ts';
 
 /** Returns the number of the first of 10,000 samples at which the process counts as hung, or 0. */
 function hungAt(sampleAt: (at: number) => Sample): number {

@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../core/folder.test-support.ts';
 import { until } from '../core/wait.test-support.ts';
 import { isRunning, readRecords, retire, signal, untilEnded } from './process-record.ts';
-import { idleProcess, stoppedClock, temporaryFolder } from './process.test-support.ts';
+import { idleProcess, stoppedClock } from './process.test-support.ts';
 
 test('finds the processes that run, and deletes the records of the others', async (context) => {
   const folder = temporaryFolder(context);

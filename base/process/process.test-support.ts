@@ -1,9 +1,7 @@
 /** What tests of proxies need around them: a folder, a clock, background tasks, a log and processes. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { mkdirSync } from 'node:fs';
 import type { TestContext } from 'node:test';
 import {
   type Log,
@@ -18,12 +16,6 @@ import { type ProcessRecord, writeRecord } from './process-record.ts';
 
 export { ProxyProcess, type ProxyProcessOptions, stopProxyProcess } from './process.ts';
 export { readRecords } from './process-record.ts';
-
-export function temporaryFolder(context: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-l7-'));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
-  return folder;
-}
 
 /** Stops `monotonicClock` until the test ends. Returns a function that advances it. */
 export function stoppedClock(context: TestContext): (ms: number) => void {

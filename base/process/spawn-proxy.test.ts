@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../core/folder.test-support.ts';
 import { outputIn } from './spawn-proxy.ts';
 
 test("the output of a proxy that has ended is without the warnings of HAProxy's start", (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-output-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(t);
   const start =
     '[NOTICE]   (1) : haproxy version is 2.6\n[WARNING]  (1) : config : no SSL certificate specified\n';
   const outputs = ['', 'out of memory\n', '[ALERT]    (1) : cannot bind\n'].map((rest) => {

@@ -1,15 +1,14 @@
 /** The order of a migration's steps, and its folders after a crash. test/kernel/loader.test.ts has real maps and programs. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { ERRNO, KernelError } from '../../base/kernel/index.ts';
 import { type Hook, MapMigration, PinFolders } from './map-migration.ts';
 
 function rootWith(t: TestContext, ...folders: string[]): string {
-  const root = mkdtempSync(join(tmpdir(), 'weir-pins-'));
-  t.after(() => rmSync(root, { recursive: true }));
+  const root = temporaryFolder(t);
   for (const folder of folders) mkdirSync(join(root, folder), { recursive: true });
   return root;
 }

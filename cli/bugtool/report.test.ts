@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { withProgram } from '../../base/command/fake-agent.test-support.ts';
 import { run } from '../program.ts';
 import { Redactor } from './redactor.ts';
@@ -13,8 +13,7 @@ const { fakeAgent, runWeir } = withProgram(run);
 
 /** Returns a host in a folder. Its only programs are these shell scripts. */
 function hostWith(t: TestContext, programs: Record<string, string>) {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-bugtool-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(t);
   const [PATH, archive] = [join(folder, 'bin'), join(folder, 'report.tar.gz')];
   mkdirSync(PATH);
   for (const [name, script] of Object.entries(programs))

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { refuse, withProgram } from '../../base/command/fake-agent.test-support.ts';
 import { installedPath } from '../../base/core/index.ts';
 import { run } from '../program.ts';
@@ -89,8 +89,7 @@ test('a terminal gets bold headings, unless NO_COLOR is set, and a pipe gets non
 });
 
 test('a text that is longer than the terminal goes to the pager, or to the output if there is none', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-pager-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(t);
   const file = join(folder, 'paged');
   const shown = async (PAGER: string): Promise<string> =>
     (await runWeir(['help', 'BUG'], { terminalSize: () => ({ columns: 81, rows: 2 }), env: { PAGER } })).out;
@@ -115,8 +114,7 @@ test('weir schema prints the schema of each kind of file', async () => {
 });
 
 test('the gate refuses a citation that an installed host cannot follow', (t) => {
-  const cwd = mkdtempSync(join(tmpdir(), 'weir-citations-'));
-  t.after(() => rmSync(cwd, { recursive: true }));
+  const cwd = temporaryFolder(t);
   const right = ['weir help firewalls#ufw', 'weir help status', 'weir help BUG'];
   const wrong = ['weir help firewalls#none', 'weir help none', 'docs/install.md'];
   writeFileSync(join(cwd, 'a.ts'), `// see docs/tutorial.md\n${JSON.stringify([...right, ...wrong])}`);

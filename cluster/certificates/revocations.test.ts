@@ -1,16 +1,14 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import { createAuthority, createHostPair } from './authority.ts';
 import { isRevoked, recordCertificate, revokeCertificates, watchRevoked } from './revocations.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-revocations-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 
 test('revokes all certificates of a host, and no others', async () => {
   const store = await openEmbeddedStore({ file: join(folder, 'store.json'), log: silentLog });

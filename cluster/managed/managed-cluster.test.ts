@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import { createAuthority, createHostPair, createRequest } from '../certificates/authority.ts';
@@ -13,8 +12,7 @@ import { ManagedCluster } from './managed-cluster.ts';
 import { decodeToken } from './token.ts';
 
 const DAY_MS = 86_400_000;
-const folder = mkdtempSync(join(tmpdir(), 'weir-managed-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 
 const store = await openEmbeddedStore({ file: join(folder, 'shared.json'), log: silentLog });
 after(() => store.close());

@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { compareMembershipFiles } from './membership-files.ts';
 import { MembershipFolder } from './membership.ts';
 
 test('deleted files of a member are a difference, unless the host leaves its cluster', async (context) => {
-  const stateDir = mkdtempSync(join(tmpdir(), 'weir-membership-'));
-  context.after(() => rmSync(stateDir, { recursive: true }));
+  const stateDir = temporaryFolder(context);
   const managed = { folder: new MembershipFolder(stateDir), isLeaving: false };
   const { signal } = new AbortController();
   assert.deepEqual(compareMembershipFiles(managed).differences(signal), []);

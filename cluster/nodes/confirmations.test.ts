@@ -1,14 +1,12 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import { Confirmations } from './confirmations.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-confirmations-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 
 async function setUp() {
   const store = await openEmbeddedStore({ file: join(folder, 'store.json'), log: silentLog });

@@ -1,15 +1,13 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { Nodes } from './nodes.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-nodes-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 const FACTS = { address: '192.0.2.1', version: '1', subnets: [], canStore: false };
 
 function open(store: Store, name: string, id = name): Nodes {

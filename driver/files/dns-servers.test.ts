@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { defaultDnsServers, hasNoServers, readSearchDomains } from './dns-servers.ts';
 
 function find(files: Record<string, string>): string[] {
@@ -32,16 +32,14 @@ test('servers that Docker is configured to use replace those of the host', () =>
 });
 
 test('reads search domains only from the start of a file, which a container can enlarge', (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-resolv-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   const path = join(folder, 'resolv.conf');
   writeFileSync(path, `search Corp.example. lan . # old${'\n'.repeat(5000)}search late`);
   assert.deepEqual(readSearchDomains(path), ['corp.example', 'lan']);
 });
 
 test('knows that Docker has started a container without any DNS server', (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-resolv-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   const path = join(folder, 'resolv.conf');
   assert.equal(hasNoServers(path), false);
   writeFileSync(path, 'nameserver 127.0.0.11\n# ExtServers: [host(192.0.2.53)]\n');

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { listenForDocker } from './plugin-socket.ts';
 
@@ -23,9 +23,7 @@ const CLIENT = `
     require('node:net').connect(process.argv[1]).write(process.argv[2], () => --left === 0 && process.exit());`;
 
 function socketPath(context: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-'));
-  context.after(() => rmSync(folder, { recursive: true }));
-  return join(folder, 'weir.sock');
+  return join(temporaryFolder(context), 'weir.sock');
 }
 
 test('a busy agent that stops still takes every call that waits in the backlog of its socket', async (context) => {

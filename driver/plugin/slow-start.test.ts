@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { coverSlowStart } from './slow-start.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-slow-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 
 test('a slow start accepts one connection, and then frees the path', async () => {
   const path = join(folder, 'once.sock');

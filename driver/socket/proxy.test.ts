@@ -1,11 +1,11 @@
 /** Tests the proxy with a server that plays dockerd, for the cases that a real one does not produce on demand. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { chmodSync, mkdirSync, statSync, symlinkSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { createLog, Supervisor } from '../../base/core/index.ts';
 import { readHead } from './head.ts';
 import { DockerApiProxy } from './proxy.ts';
@@ -19,8 +19,7 @@ async function listen(server: Server, path: string): Promise<void> {
 }
 
 function paths(context: TestContext): { path: string; dockerSocket: string } {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-socket-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   return { path: join(folder, 'proxy'), dockerSocket: join(folder, 'docker') };
 }
 

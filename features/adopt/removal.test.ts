@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type api, silentLog } from '../../base/core/index.ts';
 import { STORE_FILE } from '../../base/feature/index.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
@@ -11,8 +10,7 @@ import { AdoptionRecords } from './records.ts';
 import { requireNoStacks } from './removal.ts';
 
 test('with the agent and dockerd stopped, an adopted project and an unfinished move each prevent the removal', async (context) => {
-  const stateDir = mkdtempSync(join(tmpdir(), 'weir-removal-'));
-  context.after(() => rmSync(stateDir, { recursive: true }));
+  const stateDir = temporaryFolder(context);
   const config = {
     stateDir,
     dockerSocket: join(stateDir, 'docker.sock'),

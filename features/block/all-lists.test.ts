@@ -2,17 +2,18 @@ import assert from 'node:assert/strict';
 import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { findBlocker } from '../names/index.ts';
 import { AllLists } from './all-lists.ts';
 import { DomainLists } from './domains/domain-lists.ts';
-import { scratchFolder, startHost } from './host.test-support.ts';
+import { startHost } from './host.test-support.ts';
 import type { ListSource } from './parse/list.ts';
 
 const INVALID = { code: 'BLOCK_LIST_INVALID' };
 
 async function open(
   context: TestContext,
-  folder = scratchFolder(context),
+  folder = temporaryFolder(context),
 ): Promise<{ all: AllLists; domains: DomainLists; folder: string; clock: { uptime: number } }> {
   const domains = await DomainLists.open(folder);
   const { lists, host } = await startHost(context);
@@ -148,7 +149,7 @@ test('domains outlast a restart, and a damaged file is a failure until the next 
 });
 
 test('domains that cannot be saved apply with a warning, and are saved later', async (context) => {
-  const { all, domains, folder } = await open(context, join(scratchFolder(context), 'block'));
+  const { all, domains, folder } = await open(context, join(temporaryFolder(context), 'block'));
   writeFileSync(folder, '');
   assert.match((await all.add('a', ['a.test'])).warnings.join(), /in force, but not saved/);
   for (const lost of [folder, join(folder, 'a.domains')]) {
@@ -211,14 +212,14 @@ test('a change of only domains leaves the addresses alone, even if their file is
   const { host } = await startHost(context);
   mkdirSync(host.folder, { recursive: true });
   for (const name of ['a.list', '_exempt.list']) writeFileSync(join(host.folder, name), 'damaged');
-  const all = new AllLists(await host.start(), await DomainLists.open(scratchFolder(context)));
+  const all = new AllLists(await host.start(), await DomainLists.open(temporaryFolder(context)));
   assert.equal((await all.add('a', ['a.test'])).added, 1);
   assert.equal((await all.delete('a', ['a.test'])).removed, 1);
   assert.deepEqual(await all.exempt('add', ['b.test']), ['b.test']);
 });
 
 test('no domain is deleted from a list whose domains cannot be read, and the status counts none of them', async (context) => {
-  const folder = scratchFolder(context);
+  const folder = temporaryFolder(context);
   writeFileSync(join(folder, 'a.domains'), 'damaged');
   const { all } = await open(context, folder);
   await assert.rejects(all.delete('a', ['a.test']), INVALID);

@@ -3,12 +3,13 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type Ran, withCommands } from '../../base/command/fake-agent.test-support.ts';
 import { describeError, listenOnSocket } from '../../base/core/index.ts';
 import { callWith } from './call.test-support.ts';
 import { addBlock } from './cli.ts';
 import { blockRoutes } from './routes.ts';
-import { type Host, scratchFolder, startHost } from './host.test-support.ts';
+import { type Host, startHost } from './host.test-support.ts';
 
 const { fakeAgent, runWeir } = withCommands(addBlock);
 
@@ -16,7 +17,7 @@ const { fakeAgent, runWeir } = withCommands(addBlock);
 async function startImports(
   context: TestContext,
 ): Promise<{ host: Host; load: (...contents: (string | Buffer)[]) => Promise<Ran> }> {
-  const [{ host, lists }, folder] = [await startHost(context), scratchFolder(context)];
+  const [{ host, lists }, folder] = [await startHost(context), temporaryFolder(context)];
   const socket = join(folder, 'weir.sock');
   const listener = await listenOnSocket((request, response) => {
     const query = { files: new URL(request.url!, 'http://weir').searchParams.getAll('files') };

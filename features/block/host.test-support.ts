@@ -1,9 +1,9 @@
 /** Block lists on a simulated host: real files, but no kernel, and a clock that the test moves. */
-import { mkdtempSync, rmSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { PromptRepairs, silentLog, Supervisor, type Task } from '../../base/core/index.ts';
 import type { InterfaceAddress, Link, SshConnection } from '../../base/kernel/index.ts';
 import type { Frontend, HostView } from '../../network/datapath/index.ts';
@@ -64,12 +64,6 @@ export const VIEW: HostView = {
 export const FRONTENDS: Frontend[] = [
   { address: '0.0.0.0', port: 443, protocol: 6, targets: [{ address: '10.210.0.2', port: 8443, weight: 1 }] },
 ];
-
-export function scratchFolder(context: TestContext): string {
-  const folder = mkdtempSync(join(os.tmpdir(), 'weir-block-'));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
-  return folder;
-}
 
 /** The real clocks. A test can start several hosts, so each must restore these, and not what it has found. */
 const [{ uptime }, { now }] = [os, Date];
@@ -175,7 +169,7 @@ export class Host {
   #lists: BlockLists | undefined;
 
   constructor(context: TestContext) {
-    [this.folder, this.clock] = [join(scratchFolder(context), 'block'), stopClock(context)];
+    [this.folder, this.clock] = [join(temporaryFolder(context), 'block'), stopClock(context)];
   }
 
   /** The entries in the kernel, whatever their scope is. */

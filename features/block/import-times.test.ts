@@ -2,12 +2,13 @@ import assert from 'node:assert/strict';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { scratchFolder, stopClock } from './host.test-support.ts';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
+import { stopClock } from './host.test-support.ts';
 import { ImportTimes } from './import-times.ts';
 
 test('the time of an import outlasts a restart, and its file goes with the last list', async (context) => {
   stopClock(context);
-  const folder = scratchFolder(context);
+  const folder = temporaryFolder(context);
   const times = new ImportTimes(folder);
   times.forget('unknown');
   assert.equal(times.outdatedFile, undefined);
@@ -20,7 +21,7 @@ test('the time of an import outlasts a restart, and its file goes with the last 
 });
 
 test('a time that is no number is ignored', (context) => {
-  const folder = scratchFolder(context);
+  const folder = temporaryFolder(context);
   writeFileSync(join(folder, 'imports.json'), '{"a":"yesterday","b":5}');
   assert.deepEqual([...new ImportTimes(folder).all], [['b', 5]]);
 });

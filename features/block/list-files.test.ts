@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type BootTime, expiryField, untilAfter } from './boot-time.ts';
 import { Entries, FOREVER } from './entries.ts';
-import { scratchFolder, stopClock } from './host.test-support.ts';
+import { stopClock } from './host.test-support.ts';
 import { decodeList, encodeList, ListFiles } from './list-files.ts';
 import { tryPrefix } from './prefix.ts';
 
@@ -73,7 +74,7 @@ test('an entry shows when it ends, unless it lasts for ever or beyond the clock'
 });
 
 test('a file counts as changed by another program only if its list was read or written, and still exists', async (context) => {
-  const folder = scratchFolder(context);
+  const folder = temporaryFolder(context);
   const changed = (files: ListFiles): string[] => files.changed().map(({ name }) => name);
   const [first, second] = [new ListFiles(folder, '.list'), new ListFiles(folder, '.list')];
   for (const name of ['a', 'deleted']) await first.save(name, { entries, scope: {} });

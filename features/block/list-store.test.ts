@@ -3,8 +3,9 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Entries, FOREVER, MAX_ENTRIES } from './entries.ts';
-import { entriesOf, file, type Host, scratchFolder, startHost } from './host.test-support.ts';
+import { entriesOf, file, type Host, startHost } from './host.test-support.ts';
 import { MAPPED } from './prefix.ts';
 import { readSurroundings, saveSurroundings } from './saved-surroundings.ts';
 
@@ -247,7 +248,7 @@ test('surroundings that cannot be saved are a warning, and the entries are in fo
 });
 
 test('saved surroundings are written only if they change, and count only if all their fields are lists of texts', async (context) => {
-  const folder = scratchFolder(context);
+  const folder = temporaryFolder(context);
   const [path, saved] = [join(folder, 'surroundings.json'), { devices: ['eth0'], sources: [A], subnets: [] }];
   assert.equal(await readSurroundings(folder), undefined);
   await saveSurroundings(folder, saved);

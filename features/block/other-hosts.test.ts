@@ -2,12 +2,13 @@ import assert from 'node:assert/strict';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type api, monotonicClock } from '../../base/core/index.ts';
 import { AllLists } from './all-lists.ts';
 import { callWith } from './call.test-support.ts';
 import { ChangeLog } from './change-log.ts';
 import { DomainLists } from './domains/domain-lists.ts';
-import { scratchFolder, startHost } from './host.test-support.ts';
+import { startHost } from './host.test-support.ts';
 import { applyChange, type ListChange } from './list-change.ts';
 import { OtherHosts } from './other-hosts.ts';
 import { blockRoutes } from './routes.ts';
@@ -92,8 +93,8 @@ async function startCluster(
   const hosts = new Map<string, Host>();
   const addHost = async (name: string): Promise<Host> => {
     const host = new Host(
-      new AllLists(lists, await DomainLists.open(scratchFolder(context))),
-      scratchFolder(context),
+      new AllLists(lists, await DomainLists.open(temporaryFolder(context))),
+      temporaryFolder(context),
     );
     for (const [otherName, other] of hosts) {
       other.peers.set(name, host);

@@ -1,12 +1,13 @@
 /** The rules of published lists mean what they mean to AdGuard and Pi-hole, or the import says that they do not. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { AllLists } from './all-lists.ts';
 import { DomainLists } from './domains/domain-lists.ts';
-import { file, scratchFolder, startHost } from './host.test-support.ts';
+import { file, startHost } from './host.test-support.ts';
 
 async function open(context: TestContext): Promise<AllLists> {
-  return new AllLists((await startHost(context)).lists, await DomainLists.open(scratchFolder(context)));
+  return new AllLists((await startHost(context)).lists, await DomainLists.open(temporaryFolder(context)));
 }
 
 function assertVerdicts(all: AllLists, blocked: string, free: string): void {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { ChangeLog, type SharedChange } from './change-log.ts';
-import { scratchFolder } from './host.test-support.ts';
 import { SharedChanges } from './shared-changes.ts';
 
 const NO_BODY = Buffer.alloc(0);
@@ -13,7 +13,7 @@ function changeAt(time: number, entries: string, more: Partial<SharedChange> = {
 }
 
 function open(context: TestContext) {
-  const folder = scratchFolder(context);
+  const folder = temporaryFolder(context);
   const host = { applied: [] as string[], refusal: '' };
   const shared = new SharedChanges(new ChangeLog(folder), {
     has: () => false,
@@ -71,7 +71,7 @@ test('after an older change, the newer ones are repeated, except those that were
 test('the log keeps a change until a later one of its list makes it pointless', (context) => {
   const soon = { expiresAt: Date.now() + 3_600_000 };
   const isKept = (earlier: SharedChange, later: SharedChange): boolean => {
-    const log = new ChangeLog(scratchFolder(context));
+    const log = new ChangeLog(temporaryFolder(context));
     for (const change of [earlier, later]) log.add(change, NO_BODY);
     return log.current().includes(earlier);
   };
@@ -100,7 +100,7 @@ test('a log without changes has no file, and a deleted file is written again', a
 });
 
 test('a deletion with an end makes an earlier change pointless, and an import counts beyond its end', (context) => {
-  const log = new ChangeLog(scratchFolder(context));
+  const log = new ChangeLog(temporaryFolder(context));
   const deletion = changeAt(2, 'a', { how: 'delete', expiresAt: 1 });
   const imported: SharedChange = { id: '3-0', list: 'other', how: 'import', query: {}, expiresAt: 1 };
   for (const change of [changeAt(1, 'a'), deletion, imported, changeAt(4, 'b', { expiresAt: 1 })])
@@ -109,7 +109,7 @@ test('a deletion with an end makes an earlier change pointless, and an import co
 });
 
 test('the refusal of a change is forgotten with that change, and no other is', (context) => {
-  const log = new ChangeLog(scratchFolder(context));
+  const log = new ChangeLog(temporaryFolder(context));
   for (const change of [changeAt(1, 'a'), changeAt(2, 'b')]) {
     log.add(change, NO_BODY);
     log.state.refusals.set(change.id, 'lock-out');
@@ -119,14 +119,14 @@ test('the refusal of a change is forgotten with that change, and no other is', (
 });
 
 test('a stored change without a time is skipped', (context) => {
-  const folder = scratchFolder(context);
+  const folder = temporaryFolder(context);
   const changes = [changeAt(1, 'a', { id: 'damaged' }), changeAt(2, 'b')];
   writeFileSync(join(folder, 'changes.json'), JSON.stringify({ changes }));
   assert.deepEqual(new ChangeLog(folder).current(), changes.slice(1));
 });
 
 test('the log and the body of an import are not written again without need', async (context) => {
-  const folder = scratchFolder(context);
+  const folder = temporaryFolder(context);
   const log = new ChangeLog(folder);
   const inodes = (): number[] => readdirSync(folder).map((name) => statSync(join(folder, name)).ino);
   log.add({ id: '1-0', list: 'l', how: 'import', query: {} }, Buffer.from('a'));
@@ -141,7 +141,7 @@ test('the log and the body of an import are not written again without need', asy
 
 test('only a late change gets the time that is left, and only if it has an end', async (context) => {
   const seconds: unknown[] = [];
-  const shared = new SharedChanges(new ChangeLog(scratchFolder(context)), {
+  const shared = new SharedChanges(new ChangeLog(temporaryFolder(context)), {
     has: () => false,
     apply: async ({ query }) => {
       seconds.push(query.seconds);
@@ -157,7 +157,7 @@ test('only a late change gets the time that is left, and only if it has an end',
 });
 
 test('only an import has a body, which the next agent has too, until a later import replaces it', async (context) => {
-  const folder = scratchFolder(context);
+  const folder = temporaryFolder(context);
   const log = new ChangeLog(folder);
   const importAt = (time: number): SharedChange => ({ id: `${time}-0`, list: 'l', how: 'import', query: {} });
   for (const change of [importAt(1), importAt(2), changeAt(3, 'a')]) {

@@ -2,13 +2,14 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { entriesOf, scratchFolder } from './host.test-support.ts';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
+import { entriesOf } from './host.test-support.ts';
 import { StoredLists } from './stored-lists.ts';
 
 const LIST = { entries: entriesOf('20.0.0.1'), scope: {} };
 
 async function open(context: TestContext) {
-  const stored = await StoredLists.open(scratchFolder(context));
+  const stored = await StoredLists.open(temporaryFolder(context));
   await stored.put('a', LIST);
   const path = (name: string): string => join(stored.folder, name);
   /** Makes writes to a file fail, also for root. Returns a function that ends that. */

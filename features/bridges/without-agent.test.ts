@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Netlink } from '../../base/kernel/index.ts';
 import { MAPS } from '../../bpf/index.ts';
 import { DockerFiles } from '../../driver/index.ts';
@@ -14,8 +14,7 @@ import { liftGate, listPorts, listWaiting, unpinPorts } from './without-agent.ts
 
 function openHost(context: TestContext) {
   const [host, close] = [new HostLinks(), context.mock.fn()];
-  const bpffs = mkdtempSync(join(tmpdir(), 'weir-pins-'));
-  context.after(() => rmSync(bpffs, { recursive: true }));
+  const bpffs = temporaryFolder(context);
   context.mock.method(Netlink, 'open', () => Object.assign(host.netlink, { close }));
   for (const index of [3, 4]) host.addPort(index);
   const pin = (folder: string, ...names: string[]): string => {

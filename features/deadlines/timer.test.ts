@@ -14,6 +14,7 @@ import { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { DeadlineTimer } from './timer.ts';
 
@@ -118,8 +119,7 @@ test('the timer runs its command when the agent has ended and the deadline has p
  * heartbeat, and 124 is silence. After the list, the timer waits for a real heartbeat, and then the agent exits.
  */
 async function agentEnd(context: TestContext, deadline: number, results: number[]) {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-timer-'));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryFolder(context);
   writeFileSync(join(folder, 'results'), results.map((code) => `${code}\n`).join(''));
   const timeout = `#!/bin/sh
     until [ -e deadline ]; do sleep 0.01; done
@@ -154,8 +154,7 @@ test('a slow agent lives on after the deadline, and a frozen one before it', asy
 });
 
 test('the plugin has all commands that its timer needs to kill a frozen agent', (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-timer-'));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryFolder(context);
   const standIns: Record<string, string> = {
     timeout: 'until [ -e deadline ]; do sleep 0.01; done; shift; "$@" </dev/null; exit 143',
     logger: 'echo logged >&2',

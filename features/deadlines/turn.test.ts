@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { DeadlineTimer } from './timer.ts';
 import { takeTurn, TIMER_FILE } from './turn.ts';
 
 test('once there has been a timer, a second process waits for its turn, or is refused', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-turn-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   assert.equal(await takeTurn(folder, assert.fail), undefined);
   assert.deepEqual(readdirSync(folder), []);
   const timer = new DeadlineTimer(join(folder, TIMER_FILE), ['true']);

@@ -1,9 +1,9 @@
 /** The firewall of a host with a real state folder, and its table in memory. */
 import type { TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog, Supervisor } from '../../base/core/index.ts';
 import type { TableContent } from '../../base/kernel/index.ts';
 import { parseFirewallRule, type Rule } from '../../policy/index.ts';
-import { scratchFolder } from '../block/host.test-support.ts';
 import type { Entries } from '../block/index.ts';
 import type { FirewallCounters } from './firewall-table.ts';
 import { HostFirewall } from './host-firewall.ts';
@@ -92,7 +92,7 @@ export class Host {
 
   constructor(context: TestContext) {
     context.after(() => this.supervisor.stop());
-    this.stateDir = scratchFolder(context);
+    this.stateDir = temporaryFolder(context);
   }
 
   /** Returns a firewall that is still restoring. */

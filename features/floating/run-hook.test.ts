@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { runHook } from './run-hook.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-hook-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 const CALL = { action: 'add', address: '192.0.2.1', signal: new AbortController().signal } as const;
 
 function hook(name: string, script: string): string {

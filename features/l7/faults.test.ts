@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { FIRST_PORT, SLOTS } from './engine.ts';
 import { findDatapathFaults, type UsedProxy, withoutListeners } from './faults.ts';
-import { idleProcess, temporaryFolder } from '../../base/process/process.test-support.ts';
+import { idleProcess } from '../../base/process/process.test-support.ts';
 import type { SlotDatapath } from './slot-map.ts';
 
 const redirect = { path: 'namespace', faults: () => [] };

@@ -3,6 +3,7 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type api, Listeners, type Subsystem } from '../../base/core/index.ts';
 import type { SubsystemDefinition } from '../../base/feature/index.ts';
 import { Extensions } from '../../network/index.ts';
@@ -12,7 +13,7 @@ import type { RequestRecord } from './engine.ts';
 import { l7Feature, loopbackProxySubsystem, requestsSubsystem } from './feature.ts';
 import { LoopbackProxy } from './loopback.ts';
 import { isRunning } from '../../base/process/index.ts';
-import { idleProcess, ManualSupervisor, temporaryFolder } from '../../base/process/process.test-support.ts';
+import { idleProcess, ManualSupervisor } from '../../base/process/process.test-support.ts';
 import { HTTP, ownerOf, RequestsRig } from './requests.test-support.ts';
 import { recordOf } from './interception/slot-completer.test-support.ts';
 

@@ -1,6 +1,7 @@
 /** `Requests` with a datapath in memory, and with engines that only keep their slots. */
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Listeners } from '../../base/core/index.ts';
 import { fakeMaps } from '../../network/datapath/fake-maps.test-support.ts';
 import type { Endpoint, Owner, SetPair } from '../../network/datapath/index.ts';
@@ -13,7 +14,6 @@ import {
   ManualSupervisor,
   recordingLog,
   stoppedClock,
-  temporaryFolder,
 } from '../../base/process/process.test-support.ts';
 import { type HttpEngine, Requests, type RequestsOptions } from './requests.ts';
 import { sourcesOf } from './interception/slot-completer.test-support.ts';

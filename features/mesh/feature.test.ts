@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Listeners, silentLog, type TaskOptions } from '../../base/core/index.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { Netlink } from '../../base/kernel/index.ts';
@@ -100,8 +100,7 @@ for (const [host, inputs, isRemoved] of [
 ] as const)
   test(`a host that ${host} ${isRemoved ? 'loses' : 'keeps'} the device and the key of the mesh`, async (context) => {
     context.mock.method(Mesh, 'restore', async () => ({}));
-    const stateDir = mkdtempSync(join(tmpdir(), 'weir-mesh-'));
-    context.after(() => rmSync(stateDir, { recursive: true }));
+    const stateDir = temporaryFolder(context);
     const deleted: number[] = [];
     const netlink = {
       link: () => ({ index: 7 }),

@@ -3,6 +3,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { monotonicClock, silentLog } from '../../base/core/index.ts';
 import { meshIdentity } from '../../base/identity/index.ts';
 import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
@@ -77,12 +78,6 @@ async function openStore(context: TestContext): Promise<Store> {
     rmSync(folder, { recursive: true });
   });
   return store;
-}
-
-function journalFolder(context: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-journals-'));
-  context.after(() => rmSync(folder, { recursive: true }));
-  return folder;
 }
 
 const FIRST = meshIdentity(US.index, 256);
@@ -214,7 +209,7 @@ test('after a restart, the local copy gives each container its former identity',
   await host.records.keepCopy(store);
   const next = new Host(new Map(host.remotes));
   next.names.add('db');
-  await next.records.restore(store, journalFolder(context));
+  await next.records.restore(store, temporaryFolder(context));
   assert.deepEqual(
     [next.remotes, next.imported, next.records.hosts],
     [host.remotes, host.imported, host.records.hosts],
@@ -222,14 +217,14 @@ test('after a restart, the local copy gives each container its former identity',
 
   const again = { ...US, secret: 'other' };
   const records = new PeerRecords(again);
-  await records.restore(store, journalFolder(context));
+  await records.restore(store, temporaryFolder(context));
   assert.equal(records.containers.size, 0);
   await deleteOtherCopies(store, [again]);
   assert.deepEqual(await store.list('cluster/mesh/'), []);
 });
 
 test('a process that is killed before it updates the copy leaves all records to the next one', async (context) => {
-  const [store, journals] = [await openStore(context), journalFolder(context)];
+  const [store, journals] = [await openStore(context), temporaryFolder(context)];
   const restart = async (): Promise<PeerRecords> => {
     const records = new PeerRecords(US);
     await records.restore(store, journals);

@@ -1,11 +1,11 @@
 /** An HTTP server on loopback that stands in for webhooks, and a folder for the files of a host. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createServer, type IncomingHttpHeaders, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 
 interface Receiver {
   url: string;
@@ -31,8 +31,7 @@ export function writeWebhooks(
   context: TestContext,
   content: string | Buffer,
 ): { folder: string; file: string } {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-notify-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   const file = join(folder, 'webhooks');
   writeFileSync(file, content, { mode: 0o600 });
   return { folder, file };

@@ -1,16 +1,15 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type Call, silentLog } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { pageSubsystem } from './feature.ts';
 import { LOGIN_FILE } from './login-file.ts';
 
 test('root ends one stored login or all of them, which is audited if there was any', async (context) => {
-  const stateDir = mkdtempSync(join(tmpdir(), 'weir-logins-'));
-  context.after(() => rmSync(stateDir, { recursive: true }));
+  const stateDir = temporaryFolder(context);
   const login = { role: 'admin', client: '192.0.2.1', created: '', expires: '9999-01-01' };
   const logins = ['a', 'b', 'c', 'd'].map((id) => ({
     tokenHash: id,

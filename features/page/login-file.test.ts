@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { NO_LOGINS, readLoginFile } from './login-file.ts';
 
 const HASH = { N: 2, r: 1, p: 1, salt: '00', key: 'a'.repeat(64) };
@@ -14,8 +14,7 @@ function stateWith(hash: object, login: object): object {
 }
 
 test('one wrong field makes the whole file of logins damaged, and a missing file is not', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-logins-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   const file = join(folder, 'logins.json');
   const read = (state: object): Promise<unknown> => {
     writeFileSync(file, JSON.stringify(state));

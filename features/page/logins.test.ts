@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Attempts } from './attempts.ts';
 import { Logins } from './logins.ts';
 
@@ -10,8 +10,7 @@ const [ADMIN, VIEWER, CLIENT] = ['the admin password', 'the viewer password', '1
 const [WRONG, LIMITED] = [{ code: 'LOGIN_REQUIRED' }, { code: 'LOGIN_LIMITED' }];
 
 async function openLogins(context: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-logins-'));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryFolder(context);
   const time = { now: 0 };
   const file = join(folder, 'logins.json');
   const reopen = async (): Promise<Logins> => {

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type api, Listeners, silentLog, Supervisor } from '../../base/core/index.ts';
 import { questionsTo } from '../../cluster/questions.test-support.ts';
 import { PolicyRepository } from '../../network/index.ts';
@@ -29,8 +28,7 @@ test('a host refuses to join a cluster whose policy lacks its protection', async
 });
 
 test('a new entry goes to the log and the webhooks once, and into a file that weir cleanup removes', async (context) => {
-  const stateDir = mkdtempSync(join(tmpdir(), 'weir-review-'));
-  context.after(() => rmSync(stateDir, { recursive: true }));
+  const stateDir = temporaryFolder(context);
   const [site, sent, logged] = [await enforcedSite(), [] as object[], [] as string[]];
   const withdrawn: string[] = [];
   const review = await reviewSubsystem.open({
@@ -140,8 +138,7 @@ test('the status counts the projects by their state, and warns of an enforced co
 });
 
 test('the open entries outlast a restart, and later flows are added to them', async (context) => {
-  const stateDir = mkdtempSync(join(tmpdir(), 'weir-review-'));
-  context.after(() => rmSync(stateDir, { recursive: true }));
+  const stateDir = temporaryFolder(context);
   const flowLog = { onFlow: new Listeners<[kind: object, occurrence: object]>() };
   const open = async ({ protector }: Site) =>
     reviewSubsystem.open({

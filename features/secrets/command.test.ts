@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { describeError } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { runCommand } from './command.ts';
@@ -37,8 +37,7 @@ test('the error of a command has its cause, and nothing that it has printed', as
 });
 
 test('an interrupted command ends with its children', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-command-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   const [file, stop] = [join(folder, 'pid'), new AbortController()];
   const run = runCommand(`sleep 1000 & echo $! > ${file}; wait`, stop.signal);
   await eventually(() => assert.match(readFileSync(file, 'utf8'), /\d\n/));

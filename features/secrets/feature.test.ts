@@ -4,13 +4,14 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type Call, silentLog, type Supervisor } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import type { Member } from '../../network/endpoint/index.ts';
 import { Extensions } from '../../network/index.ts';
 import { authoritySubsystem, secretsSubsystem } from './feature.ts';
-import { BOUND, temporaryFolder } from './host.test-support.ts';
+import { BOUND } from './host.test-support.ts';
 
 type TaskOptions = Parameters<Supervisor['start']>[0];
 

@@ -1,8 +1,6 @@
 /** A host with real secrets and policy, whose containers are only records. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Listeners, silentLog, UserError } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { type KeyPair, loadSigning } from '../../cluster/index.ts';
@@ -12,12 +10,6 @@ import type { secretRoutes } from './routes.ts';
 import { Secrets } from './secrets.ts';
 
 export const BOUND = { value: 'PLANTED', names: ['api.example.com'], header: 'X-Key: {}' };
-
-export function temporaryFolder(context: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-secrets-'));
-  context.after(() => rmSync(folder, { recursive: true }));
-  return folder;
-}
 
 export async function pairUntil(end: string): Promise<KeyPair> {
   const { RootIssuer } = await loadSigning();

@@ -1,17 +1,16 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 // past the index: only the trace needs the first
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { getsSecret, secretNames, secretPaths } from '../../policy/secret-target.ts';
 import { changedSecret } from './change.ts';
 import { BUILT_IN_RECIPES, readRecipe } from './recipe.ts';
 import { headerValue, secretTexts } from './secret.ts';
 import { Secrets } from './secrets.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-recipes-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 const GITHUB = changedSecret('github', { names: ['@github'], value: 'token' }, undefined);
 
 /** `call` is the name of a recipe with its arguments. */

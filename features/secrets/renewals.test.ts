@@ -3,10 +3,10 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type Log, monotonicClock } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { runCommand } from './command.ts';
-import { temporaryFolder } from './host.test-support.ts';
 import { Renewals } from './renewals.ts';
 import { Secrets } from './secrets.ts';
 

@@ -5,10 +5,11 @@ import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import type { api, Call } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import type { Rule } from '../../policy/index.ts';
-import { BOUND, openHost, pairUntil, temporaryFolder } from './host.test-support.ts';
+import { BOUND, openHost, pairUntil } from './host.test-support.ts';
 import { secretRoutes } from './routes.ts';
 
 const NOW = '2030-01-01T00:00:00.000Z';

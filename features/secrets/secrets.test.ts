@@ -3,8 +3,9 @@ import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writ
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { changedSecret } from './change.ts';
-import { BOUND, pairUntil, temporaryFolder } from './host.test-support.ts';
+import { BOUND, pairUntil } from './host.test-support.ts';
 import { Secrets } from './secrets.ts';
 
 function folderOf(context: TestContext): string {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { temporaryFolder } from '../../base/process/process.test-support.ts';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { LookedUp } from './looked-up.ts';
 import { LookupFile } from './lookup-file.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { withCommands } from '../../base/command/fake-agent.test-support.ts';
 import { type api, type Call, HostError, silentLog, Supervisor } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
@@ -19,15 +19,9 @@ import { policyHistoryRoutes } from './policy-history.ts';
 
 const CALL = { user: 'ann', audit: (): void => {} };
 
-function newFolder(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-revisions-'));
-  t.after(() => rmSync(folder, { recursive: true }));
-  return folder;
-}
-
 /** Starts a host with a history. With `former`, it has the state of that one, as after a restart. */
 async function start(t: TestContext, name: string, store?: Store, former?: { folder: string; host: Host }) {
-  const folder = former?.folder ?? newFolder(t);
+  const folder = former?.folder ?? temporaryFolder(t);
   const host = await Host.start(store, former?.host.local);
   const { policy, rollback } = host;
   const history = new PolicyHistory({
@@ -164,7 +158,7 @@ test('a revision of a host without a history is shared without an origin, also i
 });
 
 test('the agent saves and shares a revision without being asked', async (t) => {
-  const [store, stateDir] = [memoryStore(), newFolder(t)];
+  const [store, stateDir] = [memoryStore(), temporaryFolder(t)];
   const host = await Host.start(store);
   const { policy, rollback } = host;
   await policy.catchUp();

@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import type { Io } from '../../base/command/index.ts';
 import { readPolicyFiles } from './policy-files.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-policy-files-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 const name = join(folder, 'rules.yaml');
 const io = { readStdin: async () => '\n'.repeat(9 * 2 ** 20) } as Io;
 

@@ -1,16 +1,14 @@
 /** Hosts with a pending change. Embedded stores take the place of etcd, and the tests set the clocks. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
 import { eventually, until } from '../../base/core/wait.test-support.ts';
 import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
 import { Host } from './host.test-support.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-rollback-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 let stores = 0;
 
 async function openStore(): Promise<Store> {

@@ -1,9 +1,8 @@
 /** Several hosts with one policy. An embedded store takes the place of etcd. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, mock, test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { HostError, silentLog } from '../../base/core/index.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
@@ -12,8 +11,7 @@ import type { Rule } from '../../policy/index.ts';
 import { MEANING } from './corrections.ts';
 import { PolicyRepository } from './repository.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-policy-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 const ADD = { replaceAll: false };
 let stores = 0;
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
 import { HostPresets } from './host-presets.ts';
 import { PresetUpgrades } from './upgrades.ts';
@@ -18,8 +18,7 @@ interface Setup {
 }
 
 function setUp(context: TestContext): Setup {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-presets-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   const builtIn = [{ name: 'npm', path: 'npm.txt', text: 'npm.example:443' }];
   const presets = new HostPresets({
     builtIn,

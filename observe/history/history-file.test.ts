@@ -1,16 +1,14 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { countSteps } from '../../base/core/turns.test-support.ts';
 import { Column, COLUMNS, EdgeTable, noTotals, type Row } from './edge-table.ts';
 import { free, readHistoryFile } from './history-file.ts';
 import { PeriodRows, readRows, writeRows } from './period-rows.ts';
 import { RowSums } from './row-sums.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-history-file-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 const path = join(folder, 'file');
 
 function rowOf(key: string, lastSeen = 1): Row {

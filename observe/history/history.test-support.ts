@@ -1,8 +1,7 @@
 /** A history in a temporary folder with a clock that the test sets, and what the containers client and web do. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type api, silentLog } from '../../base/core/index.ts';
 import { ConnectionLog } from '../connections.ts';
 import type { FlowEvent, RequestEvent } from '../event.ts';
@@ -35,8 +34,7 @@ export class Host {
   readonly #traffic: Traffic[] = [];
 
   constructor(context: TestContext) {
-    const parent = mkdtempSync(join(tmpdir(), 'weir-history-'));
-    context.after(() => rmSync(parent, { recursive: true }));
+    const parent = temporaryFolder(context);
     this.folder = join(parent, 'history');
   }
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { crc32, gunzipSync, gzipSync } from 'node:zlib';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Column, COLUMNS, EdgeTable, FIRST_SUM, noTotals, type Row } from './edge-table.ts';
 import { isDamage, LaterFormat, readHistoryFile, writeHistoryFile } from './history-file.ts';
 import { PeriodFiles } from './period-files.ts';
@@ -18,8 +18,7 @@ const sending = (sent: number, key = 'a\tb'): Row => [
 ];
 
 function setUp(t: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-periods-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(t);
   const write = (name: string, sent: number): Promise<number> =>
     writeRows(join(folder, name), [sending(sent)]);
   const open = async (limitBytes = 1e6): Promise<PeriodFiles> => {

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import * as fc from '../../base/core/random.test-support.ts';
 import { countSteps } from '../../base/core/turns.test-support.ts';
 import { EdgeTable, noTotals, type Row } from './edge-table.ts';
@@ -30,8 +29,7 @@ function rowsOf(edges: readonly number[], time: number): Row[] {
 }
 
 async function added(t: TestContext, periods: readonly Row[][]): Promise<CountingTable> {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-rows-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(t);
   const [table, path] = [new CountingTable(50_000), join(folder, 'file')];
   const sums = new RowSums(table);
   let former: AddedPeriod | undefined;

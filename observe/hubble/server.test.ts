@@ -4,8 +4,9 @@ import { existsSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { status } from '@grpc/grpc-js';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import type { api } from '../../base/core/index.ts';
-import { fixedSource, serve, temporaryFolder } from '../hubble.test-support.ts';
+import { fixedSource, serve } from '../hubble.test-support.ts';
 import { toHubbleFlow } from './flow.ts';
 import { sampleFlow } from './sample.test-support.ts';
 

@@ -4,7 +4,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { credentials, status } from '@grpc/grpc-js';
-import { connect, fixedSource, serve, temporaryFolder } from '../hubble.test-support.ts';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
+import { connect, fixedSource, serve } from '../hubble.test-support.ts';
 import { loadTcpAccess, type TcpSettings } from './tcp-access.ts';
 
 const LOOPBACK = { host: '127.0.0.1', port: 0 };

@@ -1,11 +1,11 @@
 /** Runs the alert rules of examples/monitoring on series of outages and of slow faults, with `promtool test rules`. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { peer } from '../support/peers.ts';
 
 const checkoutFile = (path: string): string => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
@@ -167,8 +167,7 @@ const WARNINGS = [
   ),
 ];
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-alerts-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 
 /** Asserts when the alert of a case fires, that no other one does, and that none does for the healthy series. */
 function assertFires({ alert, series, healthy, between: [quiet, firing] }: Case, severity: string): void {

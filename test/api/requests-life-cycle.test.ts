@@ -12,6 +12,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { processBirth } from '../../base/kernel/index.ts';
 import { proxyComparisons } from '../../features/l7/index.ts';
@@ -24,7 +25,6 @@ import {
   recordingLog,
   stoppedClock,
   stopProxyProcess,
-  temporaryFolder,
 } from '../../base/process/process.test-support.ts';
 import { Sandbox } from '../kernel/sandbox.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';

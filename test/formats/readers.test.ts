@@ -4,10 +4,10 @@
  */
 // past the index: no entry exports the readers of this state
 import assert from 'node:assert/strict';
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
 import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
 import { withoutRules } from '../../features/adopt/compose/files.ts';
@@ -26,12 +26,6 @@ import { CHECKOUT } from '../lab/host.ts';
 const SAMPLES = join(CHECKOUT, 'test/formats');
 const sample = (name: string): string => readFileSync(join(SAMPLES, name), 'utf8');
 const ON_BRIDGE = /^networks:\n {2}default:\n {4}driver: bridge\n$/m;
-
-function temporaryFolder(context: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-formats-'));
-  context.after(() => rmSync(folder, { recursive: true }));
-  return folder;
-}
 
 /** Calls `read` with a copy of a release's store. */
 async function readStore<T>(

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { before, describe, test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog, Supervisor } from '../../base/core/index.ts';
 import { countTurns } from '../../base/core/turns.test-support.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
@@ -10,13 +11,7 @@ import * as kernel from '../../base/kernel/index.ts';
 import { BlockObject, metricSize } from '../../bpf/index.ts';
 // past the index: only the dropper uses the class
 import { EntryMap } from '../../features/block/dropper/entry-map.ts';
-import {
-  entriesOf,
-  file,
-  scratchFolder,
-  stopClock,
-  textsOf,
-} from '../../features/block/host.test-support.ts';
+import { entriesOf, file, stopClock, textsOf } from '../../features/block/host.test-support.ts';
 import { BlockLists, Dropper, loadAtBoot, StoredLists } from '../../features/block/index.ts';
 // past the index: the cleanup of the feature takes all settings of an agent
 import { liftLists } from '../../features/block/load-at-boot.ts';
@@ -45,7 +40,7 @@ class Host {
   constructor(context: TestContext) {
     for (const name of ['eth0', 'eth1']) addDevice(name);
     ip('address add 10.1.0.1/24 dev eth0', `route add default via ${GATEWAY}`);
-    this.stateDir = scratchFolder(context);
+    this.stateDir = temporaryFolder(context);
     context.after(async () => {
       await this.stop();
       ip('link delete eth0', 'link delete eth1');

@@ -1,9 +1,7 @@
 /** The paths to the hosts of another cluster, with the real maps and routes. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import test from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Listeners, silentLog } from '../../base/core/index.ts';
 // past the index: only the mesh uses `Mesh` and `Paths`, and they need the kernel.
 import { Mesh } from '../../features/mesh/mesh.ts';
@@ -66,8 +64,7 @@ function lonelyHost(datapath: MeshOptions['datapath'], folder: string): MeshOpti
 test('finding the paths, telling the services and writing the paths each have a turn of the event loop', async (context) => {
   using bpffs = loadedBpffs();
   const datapath = rig.openDatapath(bpffs.path);
-  const folder = mkdtempSync(join(tmpdir(), 'weir-mesh-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   const events: string[] = [];
   const note = (step: string): void => {
     events.push(step);

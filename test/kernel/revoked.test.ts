@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import type { Datapath } from '../../network/datapath/index.ts';
 import { parsePolicy } from '../../policy/index.ts';
 import { isLong } from '../support/long.ts';
@@ -58,8 +58,7 @@ function expireAll({ object }: Datapath): void {
 
 test('the server cannot reopen a revoked connection after its client has spoofed a reset', async (t) => {
   using bpffs = loadedBpffs();
-  const folder = mkdtempSync(join(tmpdir(), 'weir-probe-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(t);
   const probe = compileProbe(folder);
   const datapath = await rig.startDatapath(bpffs.path);
   // The periodic sweep would delete the entry that this test lets expire. Without an entry, the server's segments count

@@ -148,13 +148,6 @@ export class LabNode {
     ]);
   }
 
-  /** Returns the function that kills it, which leaves its rules. */
-  startKubeProxy(mode: 'iptables' | 'nftables' = 'iptables'): () => void {
-    const command = kubeProxyCommand(this.#kubernetes, { name: this.name, mode, folder: this.folder });
-    const child = this.#machine.background(command);
-    return () => child.kill('SIGKILL');
-  }
-
   /** Returns the last lines of a program's output. */
   log(name: 'containerd' | 'kubelet' | 'kube-proxy'): string {
     return readFileSync(join(this.folder, `${name}.log`), 'utf8')

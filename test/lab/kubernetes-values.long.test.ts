@@ -1,17 +1,16 @@
 /** What Helm makes of the chart's values. It needs no cluster. */
 import assert from 'node:assert/strict';
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { yaml } from '../../base/core/index.ts';
 import { kubeProgram } from '../support/peers.ts';
 import { CHECKOUT } from './host.ts';
 import { run } from './run.ts';
 
 const CHART = join(CHECKOUT, 'chart');
-const folder = mkdtempSync(join(tmpdir(), 'weir-values-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 
 interface Template {
   metadata: object;

@@ -1,8 +1,8 @@
 /** Small checkouts for the tests of the runner. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 
 export function writeFiles(root: string, files: Record<string, string>): void {
   for (const [path, text] of Object.entries(files)) {
@@ -13,8 +13,7 @@ export function writeFiles(root: string, files: Record<string, string>): void {
 
 /** Returns a folder with these files, which is removed after the test. */
 export function exampleCheckout(context: TestContext, files: Record<string, string>): string {
-  const root = mkdtempSync(join(tmpdir(), 'weir-runner-'));
-  context.after(() => rmSync(root, { recursive: true }));
+  const root = temporaryFolder(context);
   writeFiles(root, files);
   return root;
 }

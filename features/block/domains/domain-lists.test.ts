@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { scratchFolder, stopClock } from '../host.test-support.ts';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
+import { stopClock } from '../host.test-support.ts';
 import { DomainLists } from './domain-lists.ts';
 import { DomainSet, EXEMPT, NEVER } from '../../names/index.ts';
 import { tryDomainEntry } from './entry.ts';
@@ -18,7 +19,7 @@ const differences = async (lists: DomainLists): Promise<number> =>
   (await lists.comparison().differences(new AbortController().signal)).length;
 
 test('an emptied list has no file, and each change is announced', async (context) => {
-  const folder = scratchFolder(context);
+  const folder = temporaryFolder(context);
   const lists = await DomainLists.open(folder);
   await clear(lists, 'a');
   await add(lists, 'a', 'ads.test');
@@ -27,7 +28,7 @@ test('an emptied list has no file, and each change is announced', async (context
 });
 
 test('a file with a changed name in it is unreadable, until its list is deleted', async (context) => {
-  const folder = scratchFolder(context);
+  const folder = temporaryFolder(context);
   const path = join(folder, 'a.domains');
   await add(await DomainLists.open(folder), 'a', 'ads.test');
   writeFileSync(path, readFileSync(path, 'latin1').replace('ads', 'add'), 'latin1');
@@ -39,7 +40,7 @@ test('a file with a changed name in it is unreadable, until its list is deleted'
 });
 
 test('a file that was deleted or could not be written is a difference until it is saved again', async (context) => {
-  const folder = scratchFolder(context);
+  const folder = temporaryFolder(context);
   const path = join(folder, 'a.domains');
   await add(await DomainLists.open(folder), 'a', 'ads.test');
   const lists = await DomainLists.open(folder);
@@ -56,7 +57,7 @@ test('a file that was deleted or could not be written is a difference until it i
 });
 
 test('a check says what lifts an entry, and nothing if another list still blocks the name', async (context) => {
-  const lists = await DomainLists.open(scratchFolder(context));
+  const lists = await DomainLists.open(temporaryFolder(context));
   await add(lists, 'a', 'ads.test');
   await add(lists, 'a', '@@||mine.ads.test^');
   await add(lists, EXEMPT, 'own.ads.test');
@@ -74,7 +75,7 @@ test('a check says what lifts an entry, and nothing if another list still blocks
 
 test('an entry that is added again keeps its later end, and the expiry waits only for entries that have one', async (context) => {
   const clock = stopClock(context);
-  const lists = await DomainLists.open(scratchFolder(context));
+  const lists = await DomainLists.open(temporaryFolder(context));
   await add(lists, 'lasting', 'a.test');
   assert.equal(await lists.removeExpired(), undefined);
   for (const seconds of [10, 60, 30]) await add(lists, 'a', 'ads.test', Date.now() / 1000 + seconds);
@@ -85,21 +86,21 @@ test('an entry that is added again keeps its later end, and the expiry waits onl
 });
 
 test('an entry is listed so that adding the text gives the same one', async (context) => {
-  const lists = await DomainLists.open(scratchFolder(context));
+  const lists = await DomainLists.open(temporaryFolder(context));
   const texts = ['ads.test', '|only.test^', '||zip^', '@@|one.test^'];
   for (const text of texts) await add(lists, 'a', text);
   assert.deepEqual(entriesOf(lists, 'a'), texts);
 });
 
 test('a change counts the domains that it adds and removes', async (context) => {
-  const lists = await DomainLists.open(scratchFolder(context));
+  const lists = await DomainLists.open(temporaryFolder(context));
   await add(lists, 'a', 'one.test');
   assert.deepEqual(await add(lists, 'a', 'two.test'), { added: 1, removed: 0 });
   assert.deepEqual(await clear(lists, 'a'), { added: 0, removed: 2 });
 });
 
 test('a deleted file is noticed after each write, but not once its list is gone', async (context) => {
-  const folder = scratchFolder(context);
+  const folder = temporaryFolder(context);
   const lists = await DomainLists.open(folder);
   await add(lists, 'a', 'ads.test');
   rmSync(join(folder, 'a.domains'));
@@ -111,7 +112,7 @@ test('a deleted file is noticed after each write, but not once its list is gone'
 
 test('an entry blocks until its end, and a lasting one is listed without an end', async (context) => {
   const clock = stopClock(context);
-  const lists = await DomainLists.open(scratchFolder(context));
+  const lists = await DomainLists.open(temporaryFolder(context));
   await add(lists, 'a', 'ads.test', Date.now() / 1000 + 60);
   await add(lists, 'a', 'lasting.test');
   assert.deepEqual(
@@ -126,7 +127,7 @@ test('an entry blocks until its end, and a lasting one is listed without an end'
 });
 
 test('a blocked top-level domain does not block the container of that name', async (context) => {
-  const lists = await DomainLists.open(scratchFolder(context));
+  const lists = await DomainLists.open(temporaryFolder(context));
   await add(lists, 'a', '||zip^');
   assert.deepEqual([lists.blocker('a.zip')?.entry, lists.blocker('zip')], ['||zip^', undefined]);
 });

@@ -1,16 +1,15 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { closeSync, mkdirSync, mkdtempSync, openSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { findStore } from './find-store.ts';
 import { PodmanStore } from './store.ts';
 import { readWorkload } from './workload.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-podman-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 
 const IMAGE = 'ab'.repeat(32);
 const OF_IMAGE = { tier: 'front', 'weir.service': 'web:80', 'weir.egress': 'db:5432' };

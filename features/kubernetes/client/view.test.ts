@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test, type TestContext } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { silentLog, Supervisor } from '../../../base/core/index.ts';
 import { ApiClient } from './api.ts';
 import { type Change, type Kind, Objects } from './collection.ts';
@@ -31,8 +31,7 @@ const NAMESPACES: Kind<{ team?: string | undefined }> = {
   }),
 };
 
-const root = mkdtempSync(join(tmpdir(), 'weir-view-'));
-after(() => rmSync(root, { recursive: true }));
+const root = temporaryFolder();
 const certificate =
   '-x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout key -out ca.crt -subj /CN=k';
 execFileSync('openssl', ['req', ...certificate.split(' '), '-addext', 'subjectAltName=IP:127.0.0.1'], {

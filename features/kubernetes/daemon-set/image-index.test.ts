@@ -2,14 +2,13 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { installedPath } from '../../../base/core/index.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-index-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 const output = join(folder, 'all.tar');
 const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex');
 

@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { COMMAND_REMEDIES } from '../remedies.ts';
 import { chooseFolders } from './install.ts';
 import { runtimeProblem, runtimeSocket } from './runtime.ts';
 import { type NodeFacts, nodeStatus, podObstacle } from './status.ts';
 
-const root = mkdtempSync(join(tmpdir(), 'weir-runtime-'));
-after(() => rmSync(root, { recursive: true }));
+const root = temporaryFolder();
 const at = (path: string): string => join(root, path);
 
 function put(path: string, text = ''): void {

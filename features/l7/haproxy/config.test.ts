@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { temporaryFolder } from '../../../base/process/process.test-support.ts';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { haproxyConfig } from './config.ts';
 import { findHaproxy } from './find.ts';
 

@@ -4,15 +4,11 @@ import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { parseRequest } from '../../../policy/index.ts';
 import type { EngineOptions, RequestRecord, Slot } from '../engine.ts';
 import { isRunning, ProxyProcess, workFolder } from '../../../base/process/index.ts';
-import {
-  idleProcess,
-  ManualSupervisor,
-  recordingLog,
-  temporaryFolder,
-} from '../../../base/process/process.test-support.ts';
+import { idleProcess, ManualSupervisor, recordingLog } from '../../../base/process/process.test-support.ts';
 import { token, TOKEN } from './changes.ts';
 import { SOCKET } from './config.ts';
 import { Control } from './control.ts';

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { temporaryFolder } from '../../../base/process/process.test-support.ts';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { SHARED } from '../../../base/process/index.ts';
 import { Control } from './control.ts';
 

@@ -5,12 +5,9 @@ import { mkdirSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { until } from '../../../base/core/wait.test-support.ts';
-import {
-  ManualSupervisor,
-  recordingLog,
-  temporaryFolder,
-} from '../../../base/process/process.test-support.ts';
+import { ManualSupervisor, recordingLog } from '../../../base/process/process.test-support.ts';
 import { ProxyProcess, workFolder } from '../../../base/process/index.ts';
 import { controlSocket } from './control.ts';
 import { openKafka } from './engine.ts';

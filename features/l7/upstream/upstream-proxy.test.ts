@@ -1,14 +1,11 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readdirSync, statSync } from 'node:fs';
 import { test } from 'node:test';
-import { temporaryFolder } from '../../../base/process/process.test-support.ts';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { SyntheticAddresses } from './upstream-proxy.ts';
 
 test('each name has its own address, which survives a restart and is freed only when it is unused', (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-synthetic-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   const names = Array.from({ length: 254 }, (_, at) => `n${at}.example`);
   const first = new SyntheticAddresses(folder, '198.18.0.0/24');
   const addresses = names.map((name) => first.of(name));

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { monotonicClock } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import type { HostFacts, PeerKey, WireguardDevice } from '../../../network/datapath/index.ts';
@@ -24,9 +24,7 @@ function deviceOf(generation: number, ...connected: string[]): WireguardDevice {
 }
 
 function keyFolder(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-keys-'));
-  t.after(() => rmSync(folder, { recursive: true }));
-  return join(folder, 'keys');
+  return join(temporaryFolder(t), 'keys');
 }
 
 test('a host that answers no probes is not reported as a missing key or a blocked port', (t) => {

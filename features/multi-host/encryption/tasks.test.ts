@@ -1,9 +1,10 @@
 /** When the tasks of the encryption run, with stand-ins for the devices. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { Listeners, monotonicClock, silentLog, type TaskOptions } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { Netlink } from '../../../base/kernel/index.ts';
@@ -22,8 +23,7 @@ function mockNetlink({ mock }: TestContext, steps: string[]) {
 
 function openEncryption(context: TestContext) {
   const [steps, tasks] = [[] as string[], [] as TaskOptions[]];
-  const folder = mkdtempSync(join(tmpdir(), 'weir-keys-'));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryFolder(context);
   const links = mockNetlink(context, steps);
   const world = { now: 0 };
   context.mock.method(monotonicClock, 'now', () => world.now);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { openSync, readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { temporaryFolder } from '../../../base/process/process.test-support.ts';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { ResolverItems, type Send } from './items.ts';
 
 function targetOf(fd: number | string): string | undefined {

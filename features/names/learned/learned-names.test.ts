@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { appendFileSync, mkdtempSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { silentLog } from '../../../base/core/index.ts';
 import { ERRNO, MapFullError } from '../../../base/kernel/index.ts';
 import { LearnedNames, RefusedNames } from './learned-names.ts';
@@ -11,8 +11,7 @@ import { LearnedNames, RefusedNames } from './learned-names.ts';
 const HOUR_MS = 3_600_000;
 
 function rig(t: { after: (end: () => void) => void }) {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-names-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(t);
   const path = join(folder, 'names');
   const state = {
     now: 0,

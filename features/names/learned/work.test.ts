@@ -1,9 +1,9 @@
 /** Answers and collections are frequent, so they leave out the costly steps that they do not need. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { silentLog } from '../../../base/core/index.ts';
 import { ERRNO, MapFullError } from '../../../base/kernel/index.ts';
 import { LearnedNames } from './learned-names.ts';
@@ -15,8 +15,7 @@ const addresses = (length: number): string[] =>
 
 /** `steps` returns the calls to the datapath since its last call. */
 function rig(context: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-names-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   const [path, calls, state] = [join(folder, 'names'), [] as string[], { now: 0, isFull: false }];
   const add = (): void => {
     calls.push('add');

@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { stateFile } from '../state-file.ts';
 import { afterWatching, NOTE_MS, type Outage, Outages } from './outages.ts';
 
 test('the next agent finds the time in which none has run, and a short pause is no outage', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-outages-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   const path = join(folder, 'outages.json');
   const startAt = async (now: number): Promise<Outage[]> => {
     const outages = new Outages(stateFile(path), () => now);

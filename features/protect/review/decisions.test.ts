@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { DB_OUT, DB_WEB, enforcedSite, manyServers, Site, WEB_API, WEB_DB } from '../site.test-support.ts';
 import { findChoices } from './choices.ts';
 import { EntryFile } from './entry-file.ts';
@@ -201,8 +201,7 @@ test('past the limit of a host, all further entries are one', async () => {
 });
 
 test('open entries outlast a restart, and a damaged file only causes a warning', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-review-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   const [path, log] = [join(folder, 'review.json'), { warn: context.mock.fn() }];
   const [site, next] = [await enforcedSite(), await enforcedSite()];
   site.connect(DB_WEB);
@@ -214,8 +213,7 @@ test('open entries outlast a restart, and a damaged file only causes a warning',
 });
 
 test('a new entry is saved at once, and a change of only its count after ten minutes or at the end', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-review-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   let now = 0;
   context.mock.method(performance, 'now', () => now);
   const [site, path] = [await enforcedSite(), join(folder, 'review.json')];
@@ -269,8 +267,7 @@ test('allowing a blocked domain is refused too if a container has refused its lo
 });
 
 test('a file of another version is skipped, and what a crash has left beside it is removed', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-review-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   const [path, log] = [join(folder, 'review.json'), { warn: context.mock.fn() }];
   const [site, next] = [await enforcedSite(), await enforcedSite()];
   site.connect(DB_WEB);

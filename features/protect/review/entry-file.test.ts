@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { DB_OUT, DB_WEB, enforcedSite } from '../site.test-support.ts';
 import { EntryFile } from './entry-file.ts';
 
 async function openFile(context: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-review-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(context);
   const [site, path] = [await enforcedSite([]), join(folder, 'review.json')];
   return { site, folder, path, file: new EntryFile(path, site.protector.entries) };
 }

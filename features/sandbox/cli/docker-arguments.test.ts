@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { isOn, optionValues, parseDockerArguments } from './docker-arguments.ts';
 import { openOutputFile } from './files.ts';
 import { refuseOpenings, warningsAbout } from './openings.ts';
 import { addedVariables, collectVariables } from './variables.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-run-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 
 function parse(line: string): ReturnType<typeof parseDockerArguments> {
   return parseDockerArguments(line.split(' '));

@@ -4,7 +4,6 @@ import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import {
   chmodSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
@@ -12,12 +11,12 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { createSecureContext, rootCertificates } from 'node:tls';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { createLog, describeError } from '../../../base/core/index.ts';
 import { loadSigning } from '../../../cluster/index.ts';
 import { Authority, requireRoot, trustFolderPath, writeMountedFile } from './authority.ts';
@@ -32,8 +31,7 @@ const [FIRST = '', SECOND = '', THIRD = ''] = rootCertificates.map((text) =>
 
 /** Creates the folders of a host whose only trusted root is FIRST. */
 function hostOf(t: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-ca-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(t);
   const path = (name: string): string => join(folder, name);
   mkdirSync(path('state'));
   writeFileSync(path('roots'), `# a comment\n${FIRST}`);

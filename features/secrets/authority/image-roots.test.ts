@@ -4,7 +4,7 @@ import { utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { rootCertificates } from 'node:tls';
-import { temporaryFolder } from '../host.test-support.ts';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { certificatesAmong, readImageRoots, storedIds, storeImageRoots } from './image-roots.ts';
 import { buildJavaStore } from './trust.ts';
 

@@ -5,8 +5,8 @@ import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { rootCertificates } from 'node:tls';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { silentLog } from '../../../base/core/index.ts';
-import { temporaryFolder } from '../host.test-support.ts';
 import { Authority } from './authority.ts';
 
 test("a refresh reads no file while nothing changes, but reads the host's roots again after a failure", async (t) => {

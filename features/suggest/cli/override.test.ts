@@ -3,6 +3,7 @@ import { appendFileSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFil
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { withCommands } from '../../../base/command/fake-agent.test-support.ts';
 import type { api } from '../../../base/core/index.ts';
 import { addPolicy } from '../../../network/cli.ts';
@@ -35,8 +36,7 @@ test('suggest says which time the observations cover', async () => {
 
 test('suggest writes an override file, and changes only one that it has written', async (t) => {
   await using agent = await fakeAgent(ANSWERS);
-  const folder = mkdtempSync(join(tmpdir(), 'weir-override-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder(t);
   const [file, target] = [join(folder, 'compose.yaml'), join(folder, 'compose.override.yaml')];
   writeFileSync(file, 'name: shop\nversion: 3.10\nservices: { no: {}, idle: {} }');
   const line = `policy suggest --override --compose-file ${file}`;

@@ -1,9 +1,9 @@
 /** What the history stores and shares, and when. network/api/policy-history.test.ts has its commands. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { Listeners } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import type { Store } from '../../../base/kvstore/index.ts';
@@ -32,12 +32,6 @@ class Revisions {
   }
 }
 
-function newFolder(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-revisions-'));
-  t.after(() => rmSync(folder, { recursive: true }));
-  return folder;
-}
-
 async function open(folder: string, cluster?: { name: string; store: Store }, policy = new Revisions()) {
   const history = new PolicyHistory({
     ...{ folder, cluster, host: 'one', rollback: { undone: undefined } },
@@ -59,7 +53,7 @@ function newCluster(name = 'c') {
 }
 
 test('a request is attributed to the revision that it has made here, and listeners learn of each change', async (t) => {
-  const { history, policy } = await open(newFolder(t));
+  const { history, policy } = await open(temporaryFolder(t));
   const changes: boolean[] = [];
   history.onChange.add((isOwn) => void changes.push(isOwn));
   policy.set(2, 'a');
@@ -76,7 +70,7 @@ test('a request is attributed to the revision that it has made here, and listene
 });
 
 test('an older store that is put back replaces the revisions from its own on, also on the disk', async (t) => {
-  const folder = newFolder(t);
+  const folder = temporaryFolder(t);
   const { history, policy, contents } = await open(folder);
   for (const revision of [2, 3, 4]) policy.set(revision, 'new');
   await history.save();
@@ -87,7 +81,7 @@ test('an older store that is put back replaces the revisions from its own on, al
 
 test("a cluster's policy replaces the whole history of a host that joins, also if it has the same number", async (t) => {
   const policy = new Revisions();
-  const { contents } = await open(newFolder(t), newCluster(), policy);
+  const { contents } = await open(temporaryFolder(t), newCluster(), policy);
   policy.set(2, 'own');
   policy.set(2, 'shared', 'elsewhere');
   assert.equal(await contents(), '2 shared');
@@ -99,7 +93,7 @@ test("after a restart, the stored revisions count as the cluster's only if they 
     [true, 'other', '3 b'],
     [false, 'c', '3 b'],
   ] as const) {
-    const folder = newFolder(t);
+    const folder = temporaryFolder(t);
     const before = await open(folder, newCluster());
     if (wasShared) await before.history.share();
     before.policy.set(2, 'a');
@@ -112,7 +106,7 @@ test("after a restart, the stored revisions count as the cluster's only if they 
 
 test('a revision that another host has published keeps its origin and its successors when it arrives here', async (t) => {
   const cluster = newCluster();
-  const { history, policy } = await open(newFolder(t), cluster);
+  const { history, policy } = await open(temporaryFolder(t), cluster);
   const origin = { host: 'two', event: 'policy.import' };
   const entries = [2, 3].map((revision) => ({ revision, time: TIME, rules: 1, origin }));
   for (const entry of entries) await publish(cluster.store, entry, undefined);
@@ -136,7 +130,7 @@ test('an entry without an origin does not replace that of its author, and damage
 test('etcd is read only for rules that this host lacks, and not at all while it does not answer', async (t) => {
   const cluster = newCluster();
   await publish(cluster.store, { revision: 2, time: TIME, rules: 1 }, await packRules(rulesOf('a')));
-  const { history, contents } = await open(newFolder(t), cluster);
+  const { history, contents } = await open(temporaryFolder(t), cluster);
   await history.share();
   const get = t.mock.method(cluster.store, 'get');
   assert.equal(await history.rulesOf(9), undefined);
@@ -150,7 +144,7 @@ test('etcd is read only for rules that this host lacks, and not at all while it 
 
 test('nothing is written again while nothing changes, and a bug in the exchange is not taken for an outage', async (t) => {
   const cluster = newCluster();
-  const { history, policy } = await open(newFolder(t), cluster);
+  const { history, policy } = await open(temporaryFolder(t), cluster);
   policy.set(2, 'a');
   await history.share();
   await history.save();
@@ -166,14 +160,14 @@ test('nothing is written again while nothing changes, and a bug in the exchange 
 });
 
 test('a host without a cluster forgets its oldest revision too', async (t) => {
-  const { history, policy } = await open(newFolder(t));
+  const { history, policy } = await open(temporaryFolder(t));
   for (let revision = 2; revision <= MAX_REVISIONS + 1; revision++) policy.set(revision, 'a');
   const { revisions } = await history.list();
   assert.deepEqual([revisions.length, revisions[0]?.revision], [MAX_REVISIONS, 2]);
 });
 
 async function openAgent(t: TestContext) {
-  const [stateDir, cluster] = [newFolder(t), newCluster()];
+  const [stateDir, cluster] = [temporaryFolder(t), newCluster()];
   const [policy, supervisor] = [new Revisions(), new ManualSupervisor()];
   const inputs = { config: { stateDir, nodeName: 'one' }, rollback: {}, cluster, policy, supervisor };
   const subsystem = await openSubsystem(policyHistorySubsystem, inputs);
