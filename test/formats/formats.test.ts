@@ -13,6 +13,7 @@ import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { type api, silentLog } from '../../base/core/index.ts';
+import { eventually } from '../../base/core/wait.test-support.ts';
 import { EtcdServer } from '../../base/kvstore/etcd-server.test-support.ts';
 import { openEtcdStore } from '../../base/kvstore/index.ts';
 import { enterEmptyNamespace } from '../kernel/empty-namespace.ts';
@@ -99,7 +100,7 @@ test('the agent joins the etcd keys of daf25aa, and stops when they get a newer 
   const store = await openEtcdStore({ urls: [etcd.url], prefix: '/weir/default/', log: silentLog });
   await using _ = { [Symbol.asyncDispose]: () => store.close() };
   const keys = jsonOf('daf25aa/etcd.json') as api.ClusterBackup['entries'];
-  await store.apply(keys.map(({ key, value }) => ({ put: key, value })));
+  await eventually(() => store.apply(keys.map(({ key, value }) => ({ put: key, value }))));
   await using place = new Place();
   const options = { ...HOST, kvstore: 'etcd', etcd: etcd.url };
   const { isReady, ended } = await place.start(options);

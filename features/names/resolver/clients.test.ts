@@ -79,7 +79,8 @@ test('a query waits for nothing on a known path, at the gateway, or without DNS 
 
 for (const [what, client, patienceMs] of [
   ['an unknown client', undefined, LONG_MS],
-  ['a client without a namespace', { namespace: undefined }, BRIEF_MS],
+  ['a client without a namespace', { namespace: undefined, hasNames: false }, BRIEF_MS],
+  ['a starting client without rules for its server', { namespace: undefined }, LONG_MS],
   ['a server without rules', {}, LONG_MS],
   ['a public server with foreseen rules', { elsewhere: new Map([[0n, new Map([[UDP, ALL]])]]) }, BRIEF_MS],
 ] as [string, Partial<Client> | undefined, number][])

@@ -70,11 +70,11 @@ export class Clients {
     { expectsRules = false } = {},
   ): Promise<unknown> | undefined {
     const rules = this.at(address);
-    if (rules?.client.namespace === undefined)
-      return this.refresh(address, rules === undefined ? LONG_MS : BRIEF_MS);
+    if (rules === undefined) return this.refresh(address, LONG_MS);
     const path = { server, protocol, isOfDocker: false };
-    const { hasNames, gateways, paths } = rules.client;
-    if (!(hasNames || expectsRules) || gateways.has(server) || paths.has(pathKey(path))) return undefined;
+    const { hasNames, gateways, paths, namespace } = rules.client;
+    if (!(hasNames || expectsRules) || gateways.has(server) || paths.has(pathKey(path)))
+      return namespace === undefined ? this.refresh(address, BRIEF_MS) : undefined;
     return this.refresh(address, rules.on(path) === undefined ? LONG_MS : BRIEF_MS, path);
   }
 
