@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { describe, type TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
+import { FEATURES } from '../../agent/features.ts';
 import type { api } from '../../base/core/index.ts';
 import { sized } from '../../base/core/long.test-support.ts';
 import { callApi, setPolicy } from './api.ts';
@@ -19,6 +20,10 @@ import { sleep, until } from './run.ts';
 const KILLS = sized(2, 5, 50);
 const COLLECTED_MS = 120_000;
 const NETWORK = 'ring';
+/** The exact names of the features' files, which the agent writes at any time. A temporary file beside one is a leak. */
+const STATE_FILES = new Set(
+  FEATURES.flatMap(({ stateFiles = [] }) => stateFiles.map((pattern) => pattern.replace('*', ''))),
+);
 /** By name: role, kind of flow, interval between datagrams in µs. */
 const TALKERS = [
   ['stream', 'friend', 'stream', '1000'],
@@ -71,9 +76,8 @@ async function footprint(host: LabHost): Promise<Footprint> {
     ),
     // The programs for Docker's DNS server stay loaded from the first container on. A new bridge gets its own a little later.
     pins: await lines('find', '/sys/fs/bpf', '-not', '-path', '*/weir/resolver*', '-not', '-name', 'br-*'),
-    // These two are written in the background, the first only after a denial.
     files: readdirSync(`/proc/${host.machine.pid}/root/var/lib/weir`)
-      .filter((name) => !/^(review\.json|policy-history)/.test(name))
+      .filter((name) => !STATE_FILES.has(name))
       .toSorted(),
     endpoints: (await callApi<api.Endpoint[]>(host, '/v1/endpoints')).length,
     bpfEndpoints: (await callApi<api.BpfEndpoint[]>(host, '/v1/bpf/endpoint')).length,
