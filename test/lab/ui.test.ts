@@ -123,12 +123,18 @@ ui.test('the other views show the host, and offer no change', async () => {
 ui.test.long('a DNS query that the datapath drops is shown and advised by its name', async (host) => {
   const { page } = browser;
   await show('Map');
-  await start(host, 'job', { network: 'shop', labels: ['weir.egress=web:80'] });
   const server = await addressOf(host, 'tool', 'shop');
-  await host.docker('exec', '-d', 'job', 'nslookup', '-type=A', 'api.example.com', server);
-  await edge('job to api.example.com, port DNS, denied').press('Enter');
-  await page.getByText(`-l weir.egress='web:80, api.example.com:443'`).waitFor();
-  assert.equal(await edge('job to tool').count(), 0);
+  // A rule on a name admits only the container's own DNS servers, so a query to another one needs that server's port.
+  for (const [name, flags, entry] of [
+    ['job', ['--dns', server], 'api.example.com:443'],
+    ['stray', [], 'tool:53/udp'],
+  ] as const) {
+    await start(host, name, { network: 'shop', labels: ['weir.egress=web:80'], flags: [...flags] });
+    await host.docker('exec', '-d', name, 'nslookup', '-type=A', 'api.example.com', server);
+    await edge(`${name} to api.example.com, port DNS, denied`).press('Enter');
+    await page.getByText(`-l weir.egress='web:80, ${entry}'`).waitFor();
+    assert.equal(await edge(`${name} to tool`).count(), 0);
+  }
 });
 
 ui.test.long('an edge shows its bytes, and one with refused connections is marked', async (host) => {
