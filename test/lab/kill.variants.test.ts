@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { describe, type TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
+// past the index: only the agent lists all features, and it has no index
 import { FEATURES } from '../../agent/features.ts';
 import type { api } from '../../base/core/index.ts';
 import { sized } from '../../base/core/long.test-support.ts';
