@@ -123,10 +123,9 @@ for (const cast of CASTS) {
 
   test(`${family}: a stream of allowed copies is reported only now and then`, () => {
     reset(web, client);
-    const packet = toGroup.udp({ destinationPort: family === 'IPv4' ? 6004 : 6006 });
     const counts = Array.from(
       { length: 20 },
-      () => send(packet).filter(({ type, ctState }) => type === 5 && ctState === CtState.CT_COPY).length,
+      () => send(toGroup).filter(({ type, ctState }) => type === 5 && ctState === CtState.CT_COPY).length,
     );
     assert.equal(counts[0], 2);
     assert.ok(counts.filter((count) => count === 0).length >= 10, counts.join());
@@ -355,10 +354,9 @@ test('drops a datagram from a link-local address if the sender has no global one
 test('VRRP keeps its link-local source, unless that is the gateway’s', () => {
   reset(web, client);
   const vrrp = ofLink.ip({ protocol: VRRP }).payload(Buffer.alloc(16));
-  assert.deepEqual(
-    send(vrrp).map(({ source, destination }) => [source, destination]),
-    [[LINK_LOCAL, client.ip6]],
-  );
+  const events = send(vrrp);
+  assert.deepEqual(receivers(events), [client.ip6]);
+  for (const { source } of events) assert.equal(source, LINK_LOCAL);
   for (const source of ['fe80::1', client.ip6])
     assert.deepEqual(send(vrrp.ip({ source })).map(describeEvent), [dropOf('DROP_INVALID_SOURCE_IP')]);
   const hidden = vrrp.ip({ totalLength: 2000 });

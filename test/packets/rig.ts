@@ -98,6 +98,7 @@ const RESTORED = [
   'named',
   'host_tunnel',
   'bridges',
+  'copies',
 ];
 /** Many files do not run these programs. */
 const DEFERRED = ['from_uplink', 'from_loopback', 'to_container'] as const;
