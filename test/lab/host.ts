@@ -80,6 +80,8 @@ export class LabHost implements AsyncDisposable {
   /** The hosts of this process. */
   static readonly running = new Set<LabHost>();
   readonly machine: LabNamespace;
+  /** The agent's niceness, which its children inherit. */
+  niceness = 0;
   #dockerd: ChildProcess | undefined;
   readonly #plugin = new AgentPlugin(this);
   #agent: LabAgent | undefined;
@@ -271,7 +273,7 @@ export class LabHost implements AsyncDisposable {
    */
   spawnAgent(flags: string[] = [], program = WEIR): AgentProcess {
     countStart('agent');
-    const agent = new AgentProcess(this.machine.background([program, 'agent', ...flags]));
+    const agent = new AgentProcess(this.machine.background(['nice', '-n', `${this.niceness}`, program, 'agent', ...flags]));
     this.#agent = agent;
     return agent;
   }

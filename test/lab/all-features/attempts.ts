@@ -7,7 +7,7 @@ import type { Attempt } from './site.ts';
 import type { Site } from './site.ts';
 
 /** An exit code of curl. */
-export const NOT_RESOLVED = 6;
+const NOT_RESOLVED = 6;
 
 /** An allowed client has time for a slow machine. */
 export const ALLOWED_SECONDS = 30;

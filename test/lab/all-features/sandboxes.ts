@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict';
 import { eventually } from '../../../base/core/wait.test-support.ts';
 import { IMAGE } from '../containers.ts';
-import { type Result, until } from '../run.ts';
 import { runSandbox, untilRelayed } from '../sandbox-lab.ts';
-import { ALLOWED_SECONDS, getsForbidden, NOT_RESOLVED, passes } from './attempts.ts';
+import { getsForbidden, passes } from './attempts.ts';
 import { DENIED, type Feature, KEY, METRICS } from './site.ts';
 import { PATIENT_RESOLVER } from './workload.ts';
 
@@ -14,13 +13,7 @@ export function sendsKey(...more: string[]): NonNullable<Feature['allows']>[stri
     const urls = [`https://api.example/v1/${mark}`, `https://api.example/${DENIED}-${mark}`];
     const options = ['--allow', 'api.example:443 GET /v1/.*', '--secret', 'key', ...more];
     const flags = ['--rm', '--env', PATIENT_RESOLVER];
-    const command = [...flags, IMAGE, 'curl', '-4sS', '--fail-early', ...urls];
-    // As in `curlAllowed`, a first lookup can fail on a busy machine. Each new sandbox tries a first one again.
-    const runResolved = async (): Promise<Result | false> => {
-      const result = await runSandbox(site.hosts[1], options, command);
-      return result.code !== NOT_RESOLVED && result;
-    };
-    const { stderr } = await until('a first lookup is answered', runResolved, 8 * ALLOWED_SECONDS * 1000);
+    const { stderr } = await runSandbox(site.hosts[1], options, [...flags, IMAGE, 'curl', '-4sS', ...urls]);
     assert.match(stderr, /1 request, secret key\nweir: denied\n.*DENIED/);
     assert.equal(site.https.seen.find(({ line }) => line.endsWith(mark))?.headers['x-key'], KEY);
   };

@@ -48,6 +48,11 @@ export const PAGE = '127.0.0.1:8480';
 export const NAMES = ['api.example', 'docs.example', 'other.example'];
 export const WEBHOOKS = '/etc/weir/webhooks';
 const UPSTREAM = '/etc/weir/upstream.crt';
+/**
+ * The agents get the CPU before the clients and the other tests, as each would on a host of its own. With an equal share of
+ * two slow cores, they miss weir's own timeouts.
+ */
+const NICENESS = -15;
 
 export function addressOfName(name: string): string {
   return name === 'other.example' ? OTHER : WORLD;
@@ -68,6 +73,7 @@ export class Site implements AsyncDisposable {
   private constructor(cluster: ClusterLab, features: readonly Feature[]) {
     this.#cluster = cluster;
     this.features = features;
+    for (const host of cluster.hosts) host.niceness = NICENESS;
     const containers = features.flatMap((feature) => Object.entries(feature.containers ?? {}));
     this.workload = this.servers.use(new Workload(cluster.hosts, new Map(containers)));
   }

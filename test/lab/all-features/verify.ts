@@ -1,6 +1,5 @@
 /** Tries the allows and denies of all features, and compares the result with `weir status`. */
 import assert from 'node:assert/strict';
-import { bulkhead } from 'cockatiel';
 import { statusOf } from '../api.ts';
 import type { LabHost } from '../host.ts';
 import { sleep } from '../run.ts';
@@ -9,30 +8,22 @@ import { DENIED, type Site } from './site.ts';
 const RECOVERY_MS = 240_000;
 /** A round starts about a hundred clients. Without a pause, they would take the CPU from the hosts that recover. */
 const PAUSE_MS = 3000;
-/**
- * The most attempts at a time. An allow needs an agent that answers within seconds, which it cannot beside all clients on a
- * slow machine. A deny has to hold under any load.
- */
-const AT_ONCE = { allows: 12, denies: Infinity };
 /** This warning is about the past, and excuses nothing. */
 const RESTARTED =
   /^(revision \d+, \d+ rules, mode \w+; )?(the (\w+ proxy|resolver) ended unexpectedly \d+ s ago and was restarted(; )?)+$/;
 
 let attempts = 0;
 
-/** Tries all allows or denies. Returns a line for each that has failed. */
+/** Tries all allows or denies at once. Returns a line for each that has failed. */
 async function tryAll(site: Site, kind: 'allows' | 'denies'): Promise<string[]> {
   using _ = await site.watchDrops();
-  const turns = bulkhead(AT_ONCE[kind], Infinity);
   const results = site.features.flatMap((feature) =>
     Object.entries(feature[kind] ?? {}).map(async ([title, attempt]) => {
       const words = `${kind === 'denies' ? DENIED : 'allowed'} ${feature.name} ${title} ${++attempts} x`;
-      return turns
-        .execute(() => attempt(site, words.replaceAll(/\W+/g, '-')))
-        .then(
-          () => [],
-          (error: unknown) => [`${feature.name}: ${title}: ${String(error)}`],
-        );
+      return attempt(site, words.replaceAll(/\W+/g, '-')).then(
+        () => [],
+        (error: unknown) => [`${feature.name}: ${title}: ${String(error)}`],
+      );
     }),
   );
   return (await Promise.all(results)).flat();
