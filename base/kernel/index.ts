@@ -77,7 +77,6 @@ export { hasChecksumOffload, setChecksumOffload } from './host/offload.ts';
 export { pipeWith } from './host/pipe.ts';
 export { selectTexts } from './host/sqlite.ts';
 export {
-  argumentsOfProgram,
   processesNamed,
   runsOfProgram,
   type SocketOwner,

@@ -5,7 +5,7 @@
  */
 import { Listeners, monotonicClock } from '../../base/core/index.ts';
 import { defineSubsystem, storeSubsystem } from '../../base/feature/index.ts';
-import { argumentsOfProgram, Netlink } from '../../base/kernel/index.ts';
+import { Netlink, runsOfProgram } from '../../base/kernel/index.ts';
 import { clusterSubsystem, meshSettingsSubsystem } from '../../cluster/feature.ts';
 import { type Cluster, MeshPrefixes } from '../../cluster/index.ts';
 import { type ClaimsSource, type Ipam, type IpamOptions, ipamStatus } from '../../ipam/index.ts';
@@ -60,7 +60,7 @@ export const networksSubsystem = defineSubsystem({
         isNeeded: async (subnet) => addressEvents.onRelease.emit(subnet)[0] ?? false,
         dockerVersion: async () => addressEvents.onSizedSubnet.emit()[0] ?? 0,
         mesh: meshPrefixes,
-        useOfPool: () => poolUse(expectedNetworks, () => argumentsOfProgram('docker')),
+        useOfPool: () => poolUse(expectedNetworks, () => runsOfProgram('docker').map(({ args }) => args)),
         ...(cluster && clusterOptions(cluster, networks)),
       });
       checkMeshSubnets(networks, ipam, meshPrefixes);

@@ -4,6 +4,7 @@
  * search is skipped.
  */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import os from 'node:os';
 import { setImmediate as yieldToLoop } from 'node:timers/promises';
 import { hostProc } from './host-view.ts';
 
@@ -67,18 +68,13 @@ export function processesNamed(name: string): number[] {
     .filter(namespaceTest());
 }
 
-/** Returns the arguments of each process of this network namespace that has this name. */
-export function argumentsOfProgram(name: string): string[][] {
-  return runsOfProgram(name).map(({ args }) => args);
-}
-
-/** The same, with the environment and the working directory of each process. */
-export function runsOfProgram(name: string): { args: string[]; env: string[]; folder: string }[] {
+/** Returns the arguments and the age of each process of this network namespace that has this name. */
+export function runsOfProgram(name: string): { args: string[]; seconds: number }[] {
   return processesNamed(name).map((pid) => {
-    const words = (file: string): string[] =>
-      tryRead(() => readFileSync(procPath(pid, file), 'utf8').split('\0')) ?? [];
-    const folder = tryRead(() => readlinkSync(procPath(pid, 'cwd'))) ?? '/';
-    return { args: words('cmdline'), env: words('environ'), folder };
+    const read = (file: string): string => tryRead(() => readFileSync(procPath(pid, file), 'utf8')) ?? '';
+    // The start time is the 20th field after the name, in hundredths of a second since the boot.
+    const start = Number(read('stat').split(') ').at(-1)!.split(' ')[19]) / 100;
+    return { args: read('cmdline').split('\0'), seconds: os.uptime() - start };
   });
 }
 

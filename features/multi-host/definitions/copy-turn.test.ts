@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempDisposableSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { symlinkSync } from 'node:fs';
+import os from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { memoryStore } from '../../../base/kvstore/memory-store.test-support.ts';
 import { openHost, specOf } from './hosts.test-support.ts';
 
@@ -20,17 +21,12 @@ async function open(Labels = {}) {
   return { ...host, shared, outcome };
 }
 
-/** Runs `work` beside a process that has the name of Compose and these arguments, in a folder of this name. */
-async function withCompose(
-  { args = 'up', name = 'shop', env = {}, files = {} as Record<string, string> },
-  work: () => Promise<unknown>,
-): Promise<void> {
-  using top = mkdtempDisposableSync(join(tmpdir(), 'weir-compose-'));
-  const [program, cwd] = [join(top.path, 'docker-compose'), join(top.path, name)];
+/** Runs `work` beside a process that has the name and the arguments of this command. */
+async function beside(command: string, work: () => Promise<unknown>): Promise<void> {
+  const [name, ...args] = command.split(' ');
+  const program = join(temporaryFolder(), name!);
   symlinkSync('/bin/sh', program);
-  mkdirSync(cwd);
-  for (const [file, text] of Object.entries(files)) writeFileSync(join(cwd, file), text);
-  const child = spawn(program, ['-c', 'echo; read line', ...args.split(' ')], { cwd, env });
+  const child = spawn(program, ['-c', 'echo; read line', ...args]);
   await once(child.stdout, 'data');
   await work().finally(() => (child.kill(), once(child, 'exit')));
 }
@@ -55,26 +51,34 @@ test("no copy begins while a slow Docker has requested a client's pool, but not 
   assert.deepEqual(outcome(), [[{}], 1]);
 });
 
-test('a copy waits only for a Compose that starts the project of its network, and not for ever', async () => {
-  for (const [run, copies] of [
-    [{ name: 'Shop!' }, 0],
-    [{ name: 'blog' }, 1],
-    [{ args: 'down' }, 1],
-    [{ name: 'blog', files: { 'compose.yaml': 'name: "shop"' } }, 0],
-    [{ files: { 'compose.yaml': 'name: shop', '.env': 'COMPOSE_PROJECT_NAME=blog' } }, 1],
-    [{ args: '-p blog up' }, 1],
-    [{ name: 'blog', args: '--project-name=shop run -p 80 web' }, 0],
-    [{ name: 'blog', args: '-f ../shop/a.yaml -f b.yaml up' }, 0],
-    [{ name: 'blog', env: { COMPOSE_PROJECT_NAME: 'shop' } }, 0],
+test('a copy waits for a Compose that starts, also over SSH, but not for ever', async () => {
+  for (const [command, labels, copies] of [
+    ['docker-compose up', OF_COMPOSE, 0],
+    ['docker-compose -p blog run web', OF_COMPOSE, 0],
+    ['docker compose create', OF_COMPOSE, 0],
+    ['docker system dial-stdio', OF_COMPOSE, 0],
+    ['docker-compose down', OF_COMPOSE, 1],
+    ['docker run nginx', OF_COMPOSE, 1],
+    ['docker-compose up', {}, 1],
   ] as const)
-    await withCompose(run, async () => {
-      const { compare, docker, state } = await open(OF_COMPOSE);
+    await beside(command, async () => {
+      const { compare, docker, state } = await open(labels);
       await compare();
-      assert.equal(docker.most, copies, JSON.stringify(run));
+      assert.equal(docker.most, copies, command);
       state.now = 10_000;
       await compare();
       assert.equal(docker.most, 1);
     });
+});
+
+test('a copy does not wait for a Compose that has been in the foreground for minutes', async (context) => {
+  const { compare, docker } = await open(OF_COMPOSE);
+  await beside('docker-compose up', () => {
+    const later = os.uptime() + 301;
+    context.mock.method(os, 'uptime', () => later);
+    return compare();
+  });
+  assert.equal(docker.most, 1);
 });
 
 test('Compose creates its unchanged networks again while other hosts use one of them', async () => {
@@ -87,7 +91,7 @@ test('Compose creates its unchanged networks again while other hosts use one of 
   await compare();
   await docker.remove([...docker.specs.keys()][0]!);
   state.users = ['b'];
-  await withCompose({}, async () => {
+  await beside('docker-compose up', async () => {
     await compare();
     await assert.rejects(docker.create(specOf('shop', '10.210.7.0/24')), { code: 'NETWORK_IN_USE' });
     for (const spec of [back, specOf('shop')]) await docker.create(spec);
@@ -100,6 +104,6 @@ test('a network that another host has removed stays for a Compose that starts it
   const { compare, shared, named } = await open(OF_COMPOSE);
   await compare();
   await shared.delete('networks/shop');
-  await withCompose({}, compare);
+  await beside('docker-compose up', compare);
   assert.deepEqual([named('shop').length, (await shared.list('networks/')).length], [1, 1]);
 });

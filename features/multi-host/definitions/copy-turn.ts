@@ -4,7 +4,7 @@
  * And if the copy appears between Compose's lookup and its creation, any Docker refuses the creation.
  *
  * Docker does not tell a driver the name of a new network. So the copy yields to every client, which never fails for it:
- * - It does not begin while a client creates a network, nor while Compose starts the project of this network.
+ * - It does not begin while a client creates a network, nor while Compose may be about to create this one.
  * - If a client begins before Docker has passed the copy to the driver, the driver refuses the copy.
  * - If a client begins later, the driver holds the client until the copy is removed again.
  */

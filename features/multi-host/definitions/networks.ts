@@ -402,7 +402,7 @@ export class ClusterNetworks {
       try {
         if (isUsedHere(network)) throw new Error('this host has containers on it');
         if (await docker.read(id).then(isComposeStarting, () => false))
-          throw new Error('Compose is starting its project');
+          throw new Error('Compose may be starting its project');
         await docker.remove(id);
         return;
       } catch (error) {
