@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { temporaryFolder } from '../base/core/folder.test-support.ts';
 import { CachedScript, CODE_CACHE, guessRunDir } from './code-cache.ts';
 import { loadConfig } from './config/config.ts';
 
 /** Returns a script whose code is saved. `start` runs a copy, because V8 remembers what it has compiled for a path. */
-function savedScript(context: TestContext) {
-  const runDir = temporaryFolder(context);
+function savedScript() {
+  const runDir = temporaryFolder();
   const folder = join(runDir, CODE_CACHE);
   mkdirSync(folder, { mode: 0o700 });
   let starts = 0;
@@ -25,15 +25,15 @@ function savedScript(context: TestContext) {
   return { start, folder, file: join(folder, 'agent') };
 }
 
-test('a start uses the saved code, unless the source has changed, even to one of the same length', (context) => {
-  const { start } = savedScript(context);
+test('a start uses the saved code, unless the source has changed, even to one of the same length', () => {
+  const { start } = savedScript();
   assert.deepEqual(start(), { isCached: true, result: 'old' });
   assert.deepEqual(start('new'), { isCached: false, result: 'new' });
   assert.deepEqual(start('new'), { isCached: true, result: 'new' });
 });
 
-test('saved code that is damaged or incomplete is not used, and is replaced', (context) => {
-  const { start, file } = savedScript(context);
+test('saved code that is damaged or incomplete is not used, and is replaced', () => {
+  const { start, file } = savedScript();
   const content = readFileSync(file);
   const changed = Buffer.from(content.toString('latin1').replace('old', 'bad'), 'latin1');
   for (const damaged of [changed, content.subarray(0, -1), Buffer.alloc(0)]) {
@@ -42,8 +42,8 @@ test('saved code that is damaged or incomplete is not used, and is replaced', (c
   }
 });
 
-test('saved code is not used if other users have access to its file or its folder', (context) => {
-  const { start, folder, file } = savedScript(context);
+test('saved code is not used if other users have access to its file or its folder', () => {
+  const { start, folder, file } = savedScript();
   chmodSync(file, 0o606);
   assert.deepEqual([start().isCached, start().isCached], [false, true]);
   chmodSync(folder, 0o770);
@@ -51,23 +51,20 @@ test('saved code is not used if other users have access to its file or its folde
 });
 
 test('saved code of another user is not used', (context) => {
-  const { start } = savedScript(context);
+  const { start } = savedScript();
   const other = (process.geteuid?.() ?? 0) + 1;
   context.mock.method(process as { geteuid(): number }, 'geteuid', () => other);
   assert.equal(start().isCached, false);
 });
 
-test('a start works if its code cannot be saved', (context) => {
-  const { start, folder } = savedScript(context);
+test('a start works if its code cannot be saved', () => {
+  const { start, folder } = savedScript();
   rmSync(folder, { recursive: true });
   assert.deepEqual(start(), { isCached: false, result: 'old' });
 });
 
-test('the code is looked for in the run-dir of a flag, a variable, the file or the default', (context) => {
-  const [file, empty] = [
-    join(temporaryFolder(context), 'weir.yaml'),
-    join(temporaryFolder(context), 'weir.yaml'),
-  ];
+test('the code is looked for in the run-dir of a flag, a variable, the file or the default', () => {
+  const [file, empty] = [join(temporaryFolder(), 'weir.yaml'), join(temporaryFolder(), 'weir.yaml')];
   writeFileSync(file, '# run-dir: /no\nrun-dir: "/run/file" # here\n');
   writeFileSync(empty, '');
   const cases: [string[], Record<string, string>][] = [

@@ -1,10 +1,6 @@
 import assert from 'node:assert/strict';
-import { mkdtempDisposableSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test } from 'node:test';
-import { silentLog } from '../base/core/index.ts';
-import { openEmbeddedStore } from '../base/kvstore/index.ts';
+import { temporaryStore } from '../base/kvstore/embedded/files.test-support.ts';
 import { migrateStore } from './migrations.ts';
 
 const PORT = { hostPort: 8080, port: 80 };
@@ -14,9 +10,7 @@ const TODAY = {
 };
 
 test('records of early releases get the present format once, and the others stay as they are', async () => {
-  using folder = mkdtempDisposableSync(join(tmpdir(), 'weir-migrations-'));
-  const store = await openEmbeddedStore({ file: join(folder.path, 'store.json'), log: silentLog });
-  await using _ = { [Symbol.asyncDispose]: () => store.close() };
+  const store = await temporaryStore();
   const old = { ports: 'refuse', gateway4: '169.254.1.1', pools: ['10.210.0.0/24'] };
   const old6 = { ports: 'publish', gateway6: 'fe80::1', pools: ['fd00:210::/64'] };
   const records = { ...TODAY, 'endpoints/old': { key: 'old' }, 'networks/old': old, 'networks/old6': old6 };

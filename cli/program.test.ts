@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { chmod, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../base/core/folder.test-support.ts';
 import { withProgram } from '../base/command/fake-agent.test-support.ts';
 import { status } from '../base/command/sample.test-support.ts';
 import { run } from './program.ts';
@@ -100,53 +100,45 @@ test('import sends a file, the policy files of a folder in order, and standard i
     'PUT /v1/policy': { revision: 7, count: 2, rules: [] },
     'POST /v1/policy/validate': { valid: true, count: 1, rules: [] },
   });
-  const folder = await mkdtemp(join(tmpdir(), 'weir-policy-'));
-  try {
-    for (const name of ['b.json', 'a.yaml', '.hidden.json', 'notes.txt'])
-      await writeFile(join(folder, name), `text of ${name}`);
-    const file = (name: string): { name: string; text: string } => ({
-      name: join(folder, name),
-      text: `text of ${name}`,
-    });
-    assert.deepEqual(await agent.weir(`policy import ${folder}`), { code: 0, out: 'Revision: 7\n', err: '' });
-    assert.equal((await agent.weir(`policy import --replace-all ${join(folder, 'b.json')}`)).code, 0);
-    assert.equal((await agent.weir('policy import -', { stdin: '[]' })).code, 0);
-    const several = await agent.weir(`policy import - ${join(folder, 'b.json')} ${folder}`, { stdin: '[]' });
-    assert.equal(several.code, 0);
-    assert.equal((await agent.weir('policy import - -')).code, 2);
-    assert.equal((await agent.weir(`policy validate ${join(folder, 'b.json')}`)).out, 'Valid: 1 rule\n');
-    assert.deepEqual(agent.requests, [
-      { line: 'PUT /v1/policy', body: { files: [file('a.yaml'), file('b.json')], replaceAll: false } },
-      { line: 'PUT /v1/policy', body: { files: [file('b.json')], replaceAll: true } },
-      { line: 'PUT /v1/policy', body: { files: [{ name: 'stdin', text: '[]' }], replaceAll: false } },
-      {
-        line: 'PUT /v1/policy',
-        body: {
-          files: [{ name: 'stdin', text: '[]' }, file('b.json'), file('a.yaml'), file('b.json')],
-          replaceAll: false,
-        },
+  const folder = temporaryFolder();
+  for (const name of ['b.json', 'a.yaml', '.hidden.json', 'notes.txt'])
+    await writeFile(join(folder, name), `text of ${name}`);
+  const file = (name: string): { name: string; text: string } => ({
+    name: join(folder, name),
+    text: `text of ${name}`,
+  });
+  assert.deepEqual(await agent.weir(`policy import ${folder}`), { code: 0, out: 'Revision: 7\n', err: '' });
+  assert.equal((await agent.weir(`policy import --replace-all ${join(folder, 'b.json')}`)).code, 0);
+  assert.equal((await agent.weir('policy import -', { stdin: '[]' })).code, 0);
+  const several = await agent.weir(`policy import - ${join(folder, 'b.json')} ${folder}`, { stdin: '[]' });
+  assert.equal(several.code, 0);
+  assert.equal((await agent.weir('policy import - -')).code, 2);
+  assert.equal((await agent.weir(`policy validate ${join(folder, 'b.json')}`)).out, 'Valid: 1 rule\n');
+  assert.deepEqual(agent.requests, [
+    { line: 'PUT /v1/policy', body: { files: [file('a.yaml'), file('b.json')], replaceAll: false } },
+    { line: 'PUT /v1/policy', body: { files: [file('b.json')], replaceAll: true } },
+    { line: 'PUT /v1/policy', body: { files: [{ name: 'stdin', text: '[]' }], replaceAll: false } },
+    {
+      line: 'PUT /v1/policy',
+      body: {
+        files: [{ name: 'stdin', text: '[]' }, file('b.json'), file('a.yaml'), file('b.json')],
+        replaceAll: false,
       },
-      { line: 'POST /v1/policy/validate', body: { files: [file('b.json')] } },
-    ]);
-  } finally {
-    await rm(folder, { recursive: true });
-  }
+    },
+    { line: 'POST /v1/policy/validate', body: { files: [file('b.json')] } },
+  ]);
 });
 
 test('a missing policy file or a folder without policy files is an error without a request', async () => {
   await using agent = await fakeAgent({});
-  const folder = await mkdtemp(join(tmpdir(), 'weir-policy-'));
-  try {
-    await chmod(folder, 0o755);
-    const missing = await agent.weir(`policy import ${join(folder, 'x.json')}`);
-    assert.deepEqual(missing, {
-      code: 1,
-      out: '',
-      err: `weir: read ${join(folder, 'x.json')}: no such file\n`,
-    });
-    assert.match((await agent.weir(`policy import ${folder}`)).err, /^weir: no policy files in .*\n$/);
-    assert.deepEqual(agent.requests, []);
-  } finally {
-    await rm(folder, { recursive: true });
-  }
+  const folder = temporaryFolder();
+  await chmod(folder, 0o755);
+  const missing = await agent.weir(`policy import ${join(folder, 'x.json')}`);
+  assert.deepEqual(missing, {
+    code: 1,
+    out: '',
+    err: `weir: read ${join(folder, 'x.json')}: no such file\n`,
+  });
+  assert.match((await agent.weir(`policy import ${folder}`)).err, /^weir: no policy files in .*\n$/);
+  assert.deepEqual(agent.requests, []);
 });

@@ -11,8 +11,8 @@ import { openCluster } from './open-cluster.ts';
 import { JOURNAL_FOLDER } from './record-journal.ts';
 import type { ClusterConfig } from './settings.ts';
 
-test('a host that has left its cluster deletes its copy of the records, and their journals', async (t) => {
-  const folder = temporaryFolder(t);
+test('a host that has left its cluster deletes its copy of the records, and their journals', async () => {
+  const folder = temporaryFolder();
   const local = await openEmbeddedStore({ file: join(folder, 'store.json'), log: silentLog });
   await local.put('cluster/containers/two/10.77.0.2', {});
   mkdirSync(join(folder, JOURNAL_FOLDER));

@@ -3,8 +3,7 @@ import { mkdtempSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { mock, test } from 'node:test';
 import { temporaryFolder } from '../base/core/folder.test-support.ts';
-import { silentLog } from '../base/core/index.ts';
-import { openEmbeddedStore } from '../base/kvstore/index.ts';
+import { temporaryStore } from '../base/kvstore/embedded/files.test-support.ts';
 import type { Store } from '../base/kvstore/index.ts';
 import { SharedRecords } from './shared-records.ts';
 
@@ -27,7 +26,7 @@ function open(store: Store, node: string, local = store) {
 }
 
 test('reads the records of other hosts, and replaces its own after a restart', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'store.json'), log: silentLog });
+  const store = await temporaryStore();
   const one = open(store, 'one');
   await one.records.publish(new Map([['a', 1], ['b', 2]])); // oxfmt-ignore
   const two = open(store, 'two');
@@ -43,12 +42,11 @@ test('reads the records of other hosts, and replaces its own after a restart', a
   assert.equal((await store.get('things/one/b'))?.revision, before, 'unchanged records are not written');
   again.records.close();
   two.records.close();
-  await store.close();
 });
 
 test('restores the records from the shared store if there is no local copy', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'shared.json'), log: silentLog });
-  const local = await openEmbeddedStore({ file: join(folder, 'local.json'), log: silentLog });
+  const store = await temporaryStore();
+  const local = await temporaryStore();
   const one = open(store, 'one');
   await one.records.publish(new Map([['a', 1]]));
   const restored = async (shared: Store): Promise<[string, number][]> => {
@@ -65,7 +63,7 @@ test('restores the records from the shared store if there is no local copy', asy
 });
 
 test('restores records that the local copy lacks if the current ones are needed, or no journal was kept', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'current.json'), log: silentLog });
+  const store = await temporaryStore();
   const [one, two] = [open(store, 'one'), open(store, 'two')];
   await one.records.publish(new Map([['a', 1]]));
   await two.records.keepCopy();
@@ -80,20 +78,18 @@ test('restores records that the local copy lacks if the current ones are needed,
   const upgraded = new SharedRecords<number>({ ...optionsOf(store, 'two'), journals: join(folder, 'none') });
   assert.deepEqual([...(await upgraded.restore()).keys()], ['one/a', 'one/b']);
   for (const { records } of [one, two]) records.close();
-  await store.close();
 });
 
 test('publishes more records than fit into one transaction', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'many.json'), log: silentLog });
+  const store = await temporaryStore();
   const { records } = open(store, 'one');
   await records.publish(new Map(Array.from({ length: 250 }, (_, number) => [String(number), number])));
   assert.equal((await store.list('things/one/')).length, 250);
   records.close();
-  await store.close();
 });
 
 test('publishes records again that another host has deleted', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'evicted.json'), log: silentLog });
+  const store = await temporaryStore();
   const { records } = open(store, 'one');
   const own = new Map([['a', 1]]);
   await records.publish(own);
@@ -101,18 +97,13 @@ test('publishes records again that another host has deleted', async () => {
   await records.publish(own);
   assert.equal((await store.get('things/one/a'))?.value, 1);
   records.close();
-  await store.close();
 });
 
 test('writes only changed records to the local copy', async () => {
-  const [store, local] = await Promise.all(
-    ['shared', 'local'].map((name) =>
-      openEmbeddedStore({ file: join(folder, `${name}.json`), log: silentLog }),
-    ),
-  );
-  const [one, two] = [open(store!, 'one'), open(store!, 'two', local)];
+  const [store, local] = [await temporaryStore(), await temporaryStore()];
+  const [one, two] = [open(store, 'one'), open(store, 'two', local)];
   const revisions = async (): Promise<[string, number][]> =>
-    (await local!.list('')).map(({ key, revision }) => [key, revision]);
+    (await local.list('')).map(({ key, revision }) => [key, revision]);
   await one.records.publish(new Map([['a', 1], ['b', 2], ['c', 3]])); // oxfmt-ignore
   await two.records.publish(new Map([['own', 0]]));
   await two.records.keepCopy();
@@ -122,17 +113,17 @@ test('writes only changed records to the local copy', async () => {
   await two.records.keepCopy();
   assert.deepEqual(await revisions(), [['cluster/things/one/a', 1], ['cluster/things/one/b', 2]]); // oxfmt-ignore
   two.records.close();
-  const again = open(store!, 'two', local);
+  const again = open(store, 'two', local);
   assert.deepEqual([...(await again.records.restore())], [['one/a', 1], ['one/b', 4]]); // oxfmt-ignore
   await again.records.publish(new Map());
   await again.records.keepCopy();
   assert.deepEqual((await revisions()).length, 2);
   for (const { records } of [one, again]) records.close();
-  for (const each of [store!, local!]) await each.close();
+  for (const each of [store, local]) await each.close();
 });
 
 test('deletes the record of a removed container also if the response to its creation was lost', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'lost.json'), log: silentLog });
+  const store = await temporaryStore();
   const one = open(store, 'one');
   await one.records.publish(new Map([['a', 1]]));
   const apply = store.apply.bind(store);
@@ -148,11 +139,10 @@ test('deletes the record of a removed container also if the response to its crea
   await one.records.publish(new Map());
   assert.deepEqual(await store.list('things/'), []);
   one.records.close();
-  await store.close();
 });
 
 test('ignores events that are older than the last write', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'late.json'), log: silentLog });
+  const store = await temporaryStore();
   const watch = store.watch.bind(store);
   const writes: (() => void)[] = [];
   mock.method(store, 'watch', (...[prefix, onEvent]: Parameters<typeof watch>) =>
@@ -164,21 +154,19 @@ test('ignores events that are older than the last write', async () => {
   writes[0]!();
   assert.equal(await records.publish(new Map([['a', 2]])), revision);
   records.close();
-  await store.close();
 });
 
 test('the local copy also has the records that existed before the first start', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'before.json'), log: silentLog });
+  const store = await temporaryStore();
   await store.put('things/one/a', 1);
   const records = new SharedRecords(optionsOf(store, 'two'));
   await records.restore();
   await records.keepCopy();
   assert.equal((await store.get('cluster/things/one/a'))?.value, 1);
-  await store.close();
 });
 
 test('records that a host sends itself count until it has written them, but not for names of others', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'received.json'), log: silentLog });
+  const store = await temporaryStore();
   const { records, seen } = open(store, 'own');
   await store.put('things/one/a', 1);
   await store.put('things/two/b', 2);
@@ -191,21 +179,19 @@ test('records that a host sends itself count until it has written them, but not 
   records.review();
   await store.put('other', 0);
   assert.deepEqual(Object.fromEntries(seen()), { 'two/b': 2, 'one/a': 1 });
-  await store.close();
 });
 
 test('writes large records in transactions that etcd accepts', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'large.json'), log: silentLog });
+  const store = await temporaryStore();
   const apply = mock.method(store, 'apply');
   const records = new SharedRecords<string>(optionsOf(store, 'one'));
   await records.publish(new Map(Array.from({ length: 100 }, (_, at) => [`name${at}`, 'x'.repeat(20_000)])));
   assert.ok(apply.mock.calls.every((call) => JSON.stringify(call.arguments).length < 1_500_000));
   assert.equal((await store.list('things/')).length, 100);
-  await store.close();
 });
 
 test('the local copy of hundreds of records takes several writes, and a failed one is repeated', async (t) => {
-  const store = await openEmbeddedStore({ file: join(folder, 'many.json'), log: silentLog });
+  const store = await temporaryStore();
   await store.apply(Array.from({ length: 600 }, (_, value) => ({ put: `things/one/${value}`, value })));
   const options = optionsOf(store, 'two');
   const records = new SharedRecords<number>(options);
@@ -219,11 +205,10 @@ test('the local copy of hundreds of records takes several writes, and a failed o
     [250, 250, 250, 100],
   );
   assert.equal((await store.list('cluster/things/')).length, 600);
-  await store.close();
 });
 
 test('a process that is killed at any change leaves all records to the next one, also without the shared store', async (t) => {
-  const store = await openEmbeddedStore({ file: join(folder, 'killed.json'), log: silentLog });
+  const store = await temporaryStore();
   const options = optionsOf(store, 'own');
   const down = { ...store, list: () => Promise.reject(new Error('down')) };
   const restart = (): SharedRecords<number> => new SharedRecords({ ...options, store: down });
@@ -253,5 +238,4 @@ test('a process that is killed at any change leaves all records to the next one,
   await next.keepCopy();
   assert.deepEqual(readdirSync(options.journals), []);
   await restores({ 'one/b': 2, 'one/c': 3, 'two/d': 5 });
-  await store.close();
 });

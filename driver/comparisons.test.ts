@@ -6,7 +6,7 @@ import { FakeDockerFolder, idOf } from './files/docker.test-support.ts';
 import { DockerFiles } from './files/index.ts';
 
 test('status names a container that its restart policy could not bring back on a weir network', async (context) => {
-  const folder = new FakeDockerFolder(context);
+  const folder = new FakeDockerFolder();
   const failed = {
     finishedAt: 1,
     error: 'plugin "weir" not found',

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { projectsInFolder } from './dependent-projects.ts';
 import { FakeDockerFolder } from './files/docker.test-support.ts';
 
-test("the Compose projects on weir's networks are found while dockerd is stopped", (context) => {
-  const folder = new FakeDockerFolder(context);
+test("the Compose projects on weir's networks are found while dockerd is stopped", () => {
+  const folder = new FakeDockerFolder();
   assert.deepEqual(projectsInFolder(folder.path, ['ours']), []);
   const add = (name: string, NetworkID: string, label = 'com.docker.compose.config-hash'): void =>
     folder.container(name, {

@@ -45,7 +45,7 @@ export function connect(
 export async function serve(
   t: TestContext,
   source: FlowSource,
-  path = join(temporaryFolder(t), 'hubble.sock'),
+  path = join(temporaryFolder(), 'hubble.sock'),
 ): Promise<HubbleClient & { server: HubbleServer }> {
   const server = new HubbleServer(source, silentLog);
   t.after(() => server.close());

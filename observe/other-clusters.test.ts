@@ -97,8 +97,8 @@ test("Hubble's API has the clusters of both ends and the highest identity, and f
   );
 });
 
-test('the history keeps equal names of three clusters apart, also after a restart', async (t) => {
-  const host = await new Host(t).start({ names });
+test('the history keeps equal names of three clusters apart, also after a restart', async () => {
+  const host = await new Host().start({ names });
   for (const end of Object.values(ENDS)) host.count({ ...end, opened: 1, accepted: 1 });
   await host.pass(MINUTE);
   await host.start({ names });
@@ -107,8 +107,8 @@ test('the history keeps equal names of three clusters apart, also after a restar
   assert.deepEqual(clients, [own, { ...own, cluster: 'ap' }, { ...own, cluster: 'us' }]);
 });
 
-test("the history counts another cluster's refusal of a request, because no other host reports it", async (t) => {
-  const host = await new Host(t).start({ names });
+test("the history counts another cluster's refusal of a request, because no other host reports it", async () => {
+  const host = await new Host().start({ names });
   const event = { destination: ENDS.us.source, destinationEndpoint: 0, destinationIdentity: HIGHEST };
   const request = { kind: 'http', method: 'GET', path: '/', host: 'api', status: 403 } as const;
   const flow: api.Flow = { ...enrich(sampleEvent(event), names), type: 'l7', verdict: 'allowed', request };

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
+import { stat, writeFile } from 'node:fs/promises';
 import { get, type IncomingMessage } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type api, listenOnSocket } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { type FlowEvent, Monitor, monitorRoutes } from '../../observe/index.ts';
@@ -51,7 +51,7 @@ interface TestServer extends AsyncDisposable {
 
 /** Serves the API on its own socket, with a real monitor. */
 async function startServer(): Promise<TestServer> {
-  const folder = await mkdtemp(join(tmpdir(), 'weir-api-'));
+  const folder = temporaryFolder();
   const path = join(folder, 'run', 'weir.sock');
   const monitor = new Monitor({
     container: () => undefined,
@@ -83,7 +83,6 @@ async function startServer(): Promise<TestServer> {
       }),
     [Symbol.asyncDispose]: async () => {
       await listener.close();
-      await rm(folder, { recursive: true });
     },
   };
 }

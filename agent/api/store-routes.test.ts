@@ -1,20 +1,16 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { get, type IncomingMessage } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { listenOnSocket } from '../../base/core/index.ts';
 import { sampleApi } from './sample.test-support.ts';
 
 test('streams the entries of the store and their changes, without secrets', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'weir-kvstore-'));
+  const folder = temporaryFolder();
   const socketPath = join(folder, 'api.sock');
   const listener = await listenOnSocket(sampleApi().app, socketPath);
-  t.after(async () => {
-    await listener.close();
-    await rm(folder, { recursive: true });
-  });
+  t.after(() => listener.close());
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     get({ socketPath, path: '/v1/kvstore/watch', agent: false }, resolve).on('error', reject);
   });

@@ -1,11 +1,10 @@
 /** A server on a unix socket with prepared responses, to test commands without an agent. */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type ServerResponse } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
+import { temporaryFolder } from '../core/folder.test-support.ts';
 import type { Command } from 'commander';
 import type { Context } from './context.ts';
 import { addHostOption, emptyProgram, execute } from './execute.ts';
@@ -59,7 +58,7 @@ function words(line: string): string[] {
 }
 
 async function fakeAgent(run: Run, answers: Answers): Promise<FakeAgent> {
-  const folder = await mkdtemp(join(tmpdir(), 'weir-cli-'));
+  const folder = temporaryFolder();
   const socket = join(folder, 'weir.sock');
   const requests: FakeAgent['requests'] = [];
   const server = createServer((request, response) => {
@@ -87,7 +86,6 @@ async function fakeAgent(run: Run, answers: Answers): Promise<FakeAgent> {
     [Symbol.asyncDispose]: async () => {
       server.closeAllConnections();
       await new Promise((resolve) => server.close(resolve));
-      await rm(folder, { recursive: true });
     },
   };
 }

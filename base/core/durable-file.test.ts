@@ -1,13 +1,12 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { temporaryFolder } from './folder.test-support.ts';
 import { removeStaleTemporaries, writeDurably } from './durable-file.ts';
 
-const folder = mkdtempSync(path.join(tmpdir(), 'weir-durable-'));
+const folder = temporaryFolder();
 const file = path.join(folder, 'state.json');
-process.on('exit', () => rmSync(folder, { recursive: true }));
 
 test('writeDurably replaces a file, with mode 0600, and leaves no temporary file', async () => {
   await writeDurably(file, 'one');

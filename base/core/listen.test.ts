@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from './folder.test-support.ts';
 import { Drift } from './drift.ts';
 import { isListening, listenOnSocket } from './listen.ts';
 import { silentLog } from './log.ts';
@@ -20,10 +20,10 @@ test('no command imports node:http, which would load a web client', () => {
 });
 
 async function serve(context: TestContext): Promise<{ path: string; drift: Drift }> {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-listen-'));
+  const folder = temporaryFolder();
   const path = join(folder, 'run', 'a.sock');
   const listener = await listenOnSocket((_, response) => response.end(), path);
-  context.after(() => listener.close().then(() => rmSync(folder, { recursive: true })));
+  context.after(() => listener.close());
   const drift = new Drift(silentLog, { settleMs: 1, waitMs: 600_000, timeoutMs: 600_000 });
   drift.add([listener.comparison!]);
   return { path, drift };

@@ -5,7 +5,7 @@
  */
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
-import { createServer, type ListenOptions, type Server } from 'node:net';
+import { type AddressInfo, createServer, type ListenOptions, type Server } from 'node:net';
 
 const [FIRST, LAST] = [21_000, 29_000];
 
@@ -32,4 +32,15 @@ export async function reservePort(): Promise<number> {
     await once(probe.close(), 'close');
     return port;
   }
+}
+
+/** Returns the port on which a server listens. */
+export function portOf(server: Server): number {
+  return (server.address() as AddressInfo).port;
+}
+
+/** Lets a server listen on a free port, and returns that port. */
+export async function listenAnywhere(server: Server, host = '127.0.0.1'): Promise<number> {
+  await once(server.listen(0, host), 'listening');
+  return portOf(server);
 }

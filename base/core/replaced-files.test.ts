@@ -8,7 +8,7 @@ import { temporaryFolder } from './folder.test-support.ts';
 import { findReplacedFiles } from './replaced-files.ts';
 
 test('names the program and the libraries of a process once an update has replaced them', async (context) => {
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   const install = (source: string, name: string): void => {
     copyFileSync(source, join(folder, 'new'));
     renameSync(join(folder, 'new'), join(folder, name));

@@ -1,30 +1,26 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from './folder.test-support.ts';
 import { silentLog } from './log.ts';
 import { UnfinishedCalls } from './unfinished-calls.ts';
 
 const JOIN = 'NetworkDriver.Join';
 
 /** A host on which the agent is started several times; `now` is its clock. */
-class Host implements Disposable {
-  readonly folder = mkdtempSync(join(tmpdir(), 'weir-calls-'));
+class Host {
+  readonly folder = temporaryFolder();
   now = 1_000_000;
 
   /** Starts the agent again. The unfinished calls of the previous process count as interrupted. */
   restart(): UnfinishedCalls {
     return new UnfinishedCalls({ folder: this.folder, log: silentLog, clock: { now: () => this.now } });
   }
-
-  [Symbol.dispose](): void {
-    rmSync(this.folder, { recursive: true });
-  }
 }
 
 test('returns the body of an interrupted call once, by its method', async () => {
-  using host = new Host();
+  const host = new Host();
   const killed = host.restart();
   killed.begin(JOIN, '{"a":1}');
   killed.begin('NetworkDriver.Leave', '{"b":2}');
@@ -37,7 +33,7 @@ test('returns the body of an interrupted call once, by its method', async () => 
 });
 
 test('records a call from its complete HTTP request, until the call has finished', async () => {
-  using host = new Host();
+  const host = new Host();
   const request = (body: string): Buffer =>
     Buffer.from(`POST /${JOIN} HTTP/1.1\r\nHost: \r\nContent-Length: 7\r\nAccept: */*\r\n\r\n${body}`);
   const killed = host.restart();
@@ -50,7 +46,7 @@ test('records a call from its complete HTTP request, until the call has finished
 });
 
 test('returns no body if interrupted calls of one method differ and their responses matter', async () => {
-  using host = new Host();
+  const host = new Host();
   const killed = host.restart();
   killed.begin(JOIN, '{"a":1}');
   killed.begin(JOIN, '{"b":2}');
@@ -60,7 +56,7 @@ test('returns no body if interrupted calls of one method differ and their respon
 });
 
 test('returns all bodies of calls with an empty response, if all of them are retried', async () => {
-  using host = new Host();
+  const host = new Host();
   const leave = 'NetworkDriver.Leave';
   const killed = host.restart();
   killed.begin(leave, '{"a":1}');
@@ -74,7 +70,7 @@ test('returns all bodies of calls with an empty response, if all of them are ret
 });
 
 test('returns the body of each of several equal calls', async () => {
-  using host = new Host();
+  const host = new Host();
   const killed = host.restart();
   killed.begin(JOIN, '{}');
   killed.begin(JOIN, '{}');
@@ -83,21 +79,21 @@ test('returns the body of each of several equal calls', async () => {
 });
 
 test('returns no body if more calls are retried than recorded', async () => {
-  using host = new Host();
+  const host = new Host();
   host.restart().begin(JOIN, '{"a":1}');
   const calls = host.restart();
   assert.deepEqual(await Promise.all([calls.bodyOf(JOIN), calls.bodyOf(JOIN)]), [undefined, undefined]);
 });
 
 test('returns no body for any method if a record is truncated', async () => {
-  using host = new Host();
+  const host = new Host();
   host.restart().begin(JOIN, '{"a":1}');
   writeFileSync(join(host.folder, 'torn'), '{"method":"Net');
   assert.equal(await host.restart().bodyOf(JOIN), undefined);
 });
 
 test('records survive further restarts, until dockerd stops retrying', async () => {
-  using host = new Host();
+  const host = new Host();
   host.restart().begin(JOIN, '{"a":1}');
   host.restart();
   host.now += 40_000;
@@ -112,7 +108,7 @@ test('records survive further restarts, until dockerd stops retrying', async () 
 });
 
 test('close keeps the records of calls that still run', async () => {
-  using host = new Host();
+  const host = new Host();
   const stopped = host.restart();
   const finish = stopped.begin(JOIN, '{"a":1}');
   stopped.close();

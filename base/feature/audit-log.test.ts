@@ -1,23 +1,14 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { test, type TestContext } from 'node:test';
-import { temporaryFolder } from '../core/folder.test-support.ts';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { folderWith } from '../core/folder.test-support.ts';
 import { silentLog } from '../core/index.ts';
 import { AuditLog } from './audit-log.ts';
 import { identifyCaller } from './audit-log.ts';
 
-function folderWith(t: TestContext, files: Record<string, string>): string {
-  const folder = temporaryFolder(t);
-  for (const [name, text] of Object.entries(files)) {
-    mkdirSync(dirname(join(folder, name)), { recursive: true });
-    writeFileSync(join(folder, name), text);
-  }
-  return folder;
-}
-
-test('the audit log continues after a torn line, and keeps five files', (t) => {
-  const folder = folderWith(t, { 'audit.log': '{"ti' });
+test('the audit log continues after a torn line, and keeps five files', () => {
+  const folder = folderWith({ 'audit.log': '{"ti' });
   const log = new AuditLog({ folder, node: 'one', log: silentLog, fileBytes: 50 });
   log.write({ origin: 'cluster' }, { event: 'first' });
   assert.equal(JSON.parse(readFileSync(join(folder, 'audit.log'), 'utf8').split('\n')[1]!).event, 'first');
@@ -28,14 +19,14 @@ test('the audit log continues after a torn line, and keeps five files', (t) => {
   assert.deepEqual(revisions, [8, 7, 6, 5, 4]);
 });
 
-test('an audit log that cannot be written is a warning', (t) => {
-  const log = new AuditLog({ folder: join(folderWith(t, {}), 'gone'), node: 'one', log: silentLog });
+test('an audit log that cannot be written is a warning', () => {
+  const log = new AuditLog({ folder: join(folderWith({}), 'gone'), node: 'one', log: silentLog });
   log.write({ origin: 'agent' }, { event: 'x' });
   assert.equal(log.status().state, 'warning');
 });
 
-test('the caller has the user behind sudo, and nothing else of the environment', (t) => {
-  const root = folderWith(t, {
+test('the caller has the user behind sudo, and nothing else of the environment', () => {
+  const root = folderWith({
     'etc/passwd': 'root:x:0:0::/root:/bin/sh\nops:x:1000:1000::/home/ops:/bin/sh\n',
     'proc/7/comm': 'curl\n',
     'proc/7/loginuid': '1000',

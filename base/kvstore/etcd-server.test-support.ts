@@ -5,23 +5,17 @@ import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { get } from 'node:http';
 import { connect, createServer } from 'node:net';
-import type { AddressInfo, Server, Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { reservePort } from '../core/port.test-support.ts';
+import { listenAnywhere, reservePort } from '../core/port.test-support.ts';
 
 const HOST = '127.0.0.1';
 const START_MS = 60_000;
 const LOG_CHARACTERS = 2000;
 /** etcd syncs every write, which is slow on a busy disk. */
 const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
-
-async function listen(server: Server): Promise<number> {
-  server.listen(0, HOST);
-  await once(server, 'listening');
-  return (server.address() as AddressInfo).port;
-}
 
 /** etcd accepts connections at once, but answers only after its election. */
 async function answers(port: number): Promise<boolean> {
@@ -64,7 +58,7 @@ export class EtcdServer implements AsyncDisposable {
 
   static async start(flags: Record<string, string> = {}): Promise<EtcdServer> {
     const server = new EtcdServer({ client: await reservePort(), peer: await reservePort() }, flags);
-    server.url = `http://${HOST}:${await listen(server.#proxy)}`;
+    server.url = `http://${HOST}:${await listenAnywhere(server.#proxy, HOST)}`;
     await server.run();
     return server;
   }

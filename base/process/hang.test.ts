@@ -46,7 +46,7 @@ test('a process that waits for a disk hangs only after a minute without progress
 });
 
 test('a process does not hang if its request ends, the caller gives up, or the process is gone', async (context) => {
-  const { record, kill, ended } = idleProcess(context, temporaryFolder(context));
+  const { record, kill, ended } = idleProcess(context, temporaryFolder());
   const [caller, signals] = [new AbortController(), [] as AbortSignal[]];
   const unanswered = (signal: AbortSignal): Promise<void> => new Promise(() => signals.push(signal));
   assert.equal(await hangs(record.pid, () => Promise.reject(new Error('refused')), caller.signal), false);

@@ -8,7 +8,7 @@ import { isRunning, readRecords, retire, signal, untilEnded } from './process-re
 import { idleProcess, stoppedClock } from './process.test-support.ts';
 
 test('finds the processes that run, and deletes the records of the others', async (context) => {
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   const [running, gone] = [idleProcess(context, folder), idleProcess(context, folder)];
   writeFileSync(join(folder, 'output.log'), 'no JSON');
   gone.kill();
@@ -18,7 +18,7 @@ test('finds the processes that run, and deletes the records of the others', asyn
 });
 
 test('signals no later process with the same ID, and reports errors other than the end of the process', async (context) => {
-  const { record, ended } = idleProcess(context, temporaryFolder(context));
+  const { record, ended } = idleProcess(context, temporaryFolder());
   signal({ ...record, birth: 'earlier' }, 'SIGKILL');
   assert.throws(() => signal(record, 'SIGINFO'), { code: 'ERR_UNKNOWN_SIGNAL' });
   signal(record, 'SIGINT');
@@ -26,7 +26,7 @@ test('signals no later process with the same ID, and reports errors other than t
 });
 
 test('a process that is retired gets its signal once, and is killed when its shortest limit is over', async (context) => {
-  const [folder, advance] = [temporaryFolder(context), stoppedClock(context)];
+  const [folder, advance] = [temporaryFolder(), stoppedClock(context)];
   const { record, ended } = idleProcess(context, folder);
   retire(folder, { ...record, stopSignal: 'SIGCONT' }, 1_000);
   const again = (limitMs: number): void =>
@@ -43,7 +43,7 @@ test('a process that is retired gets its signal once, and is killed when its sho
 });
 
 test('waits for the end of a process, but no longer than the limit', async (context) => {
-  const { record, kill } = idleProcess(context, temporaryFolder(context));
+  const { record, kill } = idleProcess(context, temporaryFolder());
   await untilEnded(record, 1);
   assert.equal(isRunning(record), true);
   setTimeout(kill, 1);

@@ -5,8 +5,8 @@ import { test } from 'node:test';
 import { temporaryFolder } from '../core/folder.test-support.ts';
 import { outputIn } from './spawn-proxy.ts';
 
-test("the output of a proxy that has ended is without the warnings of HAProxy's start", (t) => {
-  const folder = temporaryFolder(t);
+test("the output of a proxy that has ended is without the warnings of HAProxy's start", () => {
+  const folder = temporaryFolder();
   const start =
     '[NOTICE]   (1) : haproxy version is 2.6\n[WARNING]  (1) : config : no SSL certificate specified\n';
   const outputs = ['', 'out of memory\n', '[ALERT]    (1) : cannot bind\n'].map((rest) => {

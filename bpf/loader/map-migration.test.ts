@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import test, { type TestContext } from 'node:test';
+import test from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { ERRNO, KernelError } from '../../base/kernel/index.ts';
 import { type Hook, MapMigration, PinFolders } from './map-migration.ts';
 
-function rootWith(t: TestContext, ...folders: string[]): string {
-  const root = temporaryFolder(t);
+function rootWith(...folders: string[]): string {
+  const root = temporaryFolder();
   for (const folder of folders) mkdirSync(join(root, folder), { recursive: true });
   return root;
 }
@@ -16,7 +16,7 @@ function rootWith(t: TestContext, ...folders: string[]): string {
 const contentOf = (root: string): string =>
   readdirSync(root, { recursive: true, encoding: 'utf8' }).toSorted().join(' ');
 
-test('after a crash at any step, the folders have either the old maps or the new ones in use', (t) => {
+test('after a crash at any step, the folders have either the old maps or the new ones in use', () => {
   const steps = {
     'maps/old next/new': 'maps maps/old',
     'maps/old swapping': 'maps maps/old',
@@ -26,15 +26,15 @@ test('after a crash at any step, the folders have either the old maps or the new
     'former/old maps/new': 'maps maps/new',
   };
   for (const [before, after] of Object.entries(steps)) {
-    const root = rootWith(t, ...before.split(' '));
+    const root = rootWith(...before.split(' '));
     assert.deepEqual([new PinFolders(root).isSwapping, contentOf(root)], [after.includes('swapping'), after]);
   }
-  assert.equal(new PinFolders(rootWith(t)).isSwapping, false);
+  assert.equal(new PinFolders(rootWith()).isSwapping, false);
 });
 
 /** Returns a migration without maps. Its hooks list their steps, and throw the error for a step that has one. */
-function setUp(t: TestContext, errors: Record<string, Error> = {}) {
-  const root = rootWith(t, 'maps');
+function setUp(errors: Record<string, Error> = {}) {
+  const root = rootWith('maps');
   const folders = new PinFolders(root);
   mkdirSync(join(root, 'next/new'), { recursive: true });
   const migration = new MapMigration(folders, () => assert.fail('there is no map'), false);
@@ -56,16 +56,16 @@ function setUp(t: TestContext, errors: Record<string, Error> = {}) {
   return { root, migration, steps };
 }
 
-test('an uplink has both programs while those of containers are replaced, and a detached device is left out', async (t) => {
-  const { root, migration, steps } = setUp(t);
+test('an uplink has both programs while those of containers are replaced, and a detached device is left out', async () => {
+  const { root, migration, steps } = setUp();
   migration.drop('db');
   await migration.run();
   assert.deepEqual(steps, ['attach beside', 'swap web', 'swap uplink', 'detach second']);
   assert.equal(contentOf(root), 'maps maps/new');
 });
 
-test('devices that were deleted do not stop a migration', async (t) => {
-  const { root, migration, steps } = setUp(t, {
+test('devices that were deleted do not stop a migration', async () => {
+  const { root, migration, steps } = setUp({
     'attach beside': new KernelError('attach', ERRNO.ENODEV),
     'swap web': new KernelError('swap', ERRNO.ENOLINK),
   });
@@ -73,10 +73,10 @@ test('devices that were deleted do not stop a migration', async (t) => {
   assert.deepEqual([steps, contentOf(root)], [['swap db'], 'maps maps/new']);
 });
 
-test('any other failure stops a migration, and leaves both sets of maps for the next process', async (t) => {
+test('any other failure stops a migration, and leaves both sets of maps for the next process', async () => {
   for (const step of ['attach beside', 'swap web'])
     for (const error of [new KernelError('attach', ERRNO.EINVAL), new Error('bug')]) {
-      const { root, migration } = setUp(t, { [step]: error });
+      const { root, migration } = setUp({ [step]: error });
       await assert.rejects(migration.run(), error);
       assert.equal(contentOf(root), 'maps next next/new swapping');
     }

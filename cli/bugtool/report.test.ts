@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { withProgram } from '../../base/command/fake-agent.test-support.ts';
 import { run } from '../program.ts';
@@ -12,8 +12,8 @@ import { Redactor } from './redactor.ts';
 const { fakeAgent, runWeir } = withProgram(run);
 
 /** Returns a host in a folder. Its only programs are these shell scripts. */
-function hostWith(t: TestContext, programs: Record<string, string>) {
-  const folder = temporaryFolder(t);
+function hostWith(programs: Record<string, string>) {
+  const folder = temporaryFolder();
   const [PATH, archive] = [join(folder, 'bin'), join(folder, 'report.tar.gz')];
   mkdirSync(PATH);
   for (const [name, script] of Object.entries(programs))
@@ -65,8 +65,8 @@ const JOURNAL = [
   'the last line',
 ];
 
-test('the archive has the state of agent and host, and none of their secrets', async (t) => {
-  const host = hostWith(t, {
+test('the archive has the state of agent and host, and none of their secrets', async () => {
+  const host = hostWith({
     journalctl: `echo '${JOURNAL.join('\n')}'`,
     docker:
       'echo " HTTP Proxy: http://PLANTEDq:PLANTEDr@proxy:3128"; echo " HTTPS Proxy: me:PLANTEDs@proxy:3128"',
@@ -93,8 +93,8 @@ test('the archive has the state of agent and host, and none of their secrets', a
   assert.ok(!agent.requests.some(({ line }) => /kvstore|backup|tokens/.test(line)));
 });
 
-test('without the agent, and with missing and hanging programs, it says what is missing', async (t) => {
-  const host = hostWith(t, { nft: 'exec /bin/sleep 600' });
+test('without the agent, and with missing and hanging programs, it says what is missing', async () => {
+  const host = hostWith({ nft: 'exec /bin/sleep 600' });
   const socket = join(host.folder, 'none.sock');
   const { code, out } = await host.bugtool(socket, '--timeout', '1');
   assert.equal(code, 0);
@@ -104,8 +104,8 @@ test('without the agent, and with missing and hanging programs, it says what is 
   assert.ok(out.includes(host.unpack('contents.txt')));
 });
 
-test('an existing file is kept, and a wrong time limit is refused', async (t) => {
-  const host = hostWith(t, {});
+test('an existing file is kept, and a wrong time limit is refused', async () => {
+  const host = hostWith({});
   const socket = join(host.folder, 'none.sock');
   writeFileSync(host.archive, 'mine');
   assert.match((await host.bugtool(socket)).err, /^weir: cannot create \S+: it exists already .*\n$/);

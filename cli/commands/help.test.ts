@@ -88,8 +88,8 @@ test('a terminal gets bold headings, unless NO_COLOR is set, and a pipe gets non
   assert.ok(!(await isBold({})));
 });
 
-test('a text that is longer than the terminal goes to the pager, or to the output if there is none', async (t) => {
-  const folder = temporaryFolder(t);
+test('a text that is longer than the terminal goes to the pager, or to the output if there is none', async () => {
+  const folder = temporaryFolder();
   const file = join(folder, 'paged');
   const shown = async (PAGER: string): Promise<string> =>
     (await runWeir(['help', 'BUG'], { terminalSize: () => ({ columns: 81, rows: 2 }), env: { PAGER } })).out;
@@ -113,8 +113,8 @@ test('weir schema prints the schema of each kind of file', async () => {
   assert.equal((await runWeir(['schema', '../README'])).code, 2);
 });
 
-test('the gate refuses a citation that an installed host cannot follow', (t) => {
-  const cwd = temporaryFolder(t);
+test('the gate refuses a citation that an installed host cannot follow', () => {
+  const cwd = temporaryFolder();
   const right = ['weir help firewalls#ufw', 'weir help status', 'weir help BUG'];
   const wrong = ['weir help firewalls#none', 'weir help none', 'docs/install.md'];
   writeFileSync(join(cwd, 'a.ts'), `// see docs/tutorial.md\n${JSON.stringify([...right, ...wrong])}`);

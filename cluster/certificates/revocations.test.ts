@@ -1,17 +1,12 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
-import { join } from 'node:path';
 import { test } from 'node:test';
-import { temporaryFolder } from '../../base/core/folder.test-support.ts';
-import { silentLog } from '../../base/core/index.ts';
-import { openEmbeddedStore } from '../../base/kvstore/index.ts';
+import { temporaryStore } from '../../base/kvstore/embedded/files.test-support.ts';
 import { createAuthority, createHostPair } from './authority.ts';
 import { isRevoked, recordCertificate, revokeCertificates, watchRevoked } from './revocations.ts';
 
-const folder = temporaryFolder();
-
 test('revokes all certificates of a host, and no others', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'store.json'), log: silentLog });
+  const store = await temporaryStore();
   const authority = await createAuthority('shop');
   const record = async (name: string): Promise<string> => {
     const { certificate } = await createHostPair(authority, { name, addresses: [] });
@@ -38,5 +33,4 @@ test('revokes all certificates of a host, and no others', async () => {
   assert.equal(revoked.length, 2, 'a new watch returns earlier revocations');
   assert.equal(await revokeCertificates(store, 'host1'), 0);
   for (const watch of watches) watch.close();
-  await store.close();
 });

@@ -1,34 +1,17 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { silentLog } from '../../base/core/index.ts';
 import * as fc from '../../base/core/random.test-support.ts';
-import { openEmbeddedStore } from '../../base/kvstore/index.ts';
+import { temporaryStore } from '../../base/kvstore/embedded/files.test-support.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { Claims } from './claims.ts';
 import { evict, watchEviction } from '../nodes/eviction.ts';
 import { IdentityBlocks } from './identity-blocks.ts';
 import { Slices } from './slices.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-claims-'));
-const opened: Store[] = [];
-let files = 0;
-after(async () => {
-  for (const store of opened) await store.close();
-  rmSync(folder, { recursive: true });
-});
-
-async function openStore(): Promise<Store> {
-  const store = await openEmbeddedStore({ file: join(folder, `${files++}.json`), log: silentLog });
-  opened.push(store);
-  return store;
-}
-
 /** A host with its own store. `start` is a start of its agent. */
 async function host(shared: Store, id: string) {
-  const local = await openStore();
+  const local = await temporaryStore();
   const start = async (store = shared): Promise<Claims> => {
     const claims = new Claims({ local, shared: store, id, name: `host-${id}`, log: silentLog });
     await claims.load();
@@ -61,7 +44,7 @@ function losingResponses(store: Store, isInterrupted: () => boolean): Store {
 }
 
 test('hosts allocate identities from different blocks, also after a restart', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const [one, two] = [await host(shared, 'a'), await host(shared, 'b')];
   const [first, second] = [new IdentityBlocks(await one.start()), new IdentityBlocks(await two.start())];
   assert.deepEqual(first.list(), []);
@@ -96,7 +79,7 @@ test('hundreds of hosts get their own identity numbers with few attempts, also i
 });
 
 test('a subnet is divided into slices, each of one host', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const [one, two] = [await host(shared, 'a'), await host(shared, 'b')];
   const [first, second] = [new Slices(await one.start()), new Slices(await two.start())];
   assert.equal(await first.extend('10.210.5.0/24'), true);
@@ -118,7 +101,7 @@ test('a subnet is divided into slices, each of one host', async () => {
 });
 
 test('a subnet smaller than a slice belongs to one host, and IPv6 subnets never run out', async () => {
-  const slices = new Slices(await (await host(await openStore(), 'a')).start());
+  const slices = new Slices(await (await host(await temporaryStore(), 'a')).start());
   assert.equal(await slices.extend('10.210.5.0/29'), true);
   assert.equal(await slices.extend('10.210.5.0/29'), false);
   assert.equal(await slices.extend('fd00:1::/64'), true);
@@ -130,7 +113,7 @@ test('a subnet smaller than a slice belongs to one host, and IPv6 subnets never 
 });
 
 test('claims parts again that the shared store has lost, unless another host has claimed them', async () => {
-  const [shared, restored] = [await openStore(), await openStore()];
+  const [shared, restored] = [await temporaryStore(), await temporaryStore()];
   const one = await host(shared, 'a');
   const before = await one.start();
   for (const part of ['1', '2']) assert.equal(await before.claim('range', [part]), part);
@@ -145,7 +128,7 @@ test('claims parts again that the shared store has lost, unless another host has
 });
 
 test('a host keeps parts that it could not release, and parts that it claims during a check', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   let isAway = false;
   const claims = await (await host(shared, 'a')).start(away(shared, () => isAway));
   for (const part of ['1', '2']) await claims.claim('range', [part]);
@@ -160,7 +143,7 @@ test('a host keeps parts that it could not release, and parts that it claims dur
 });
 
 test('an evicted host loses its claims, and cannot take those of others when it leaves', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const [lost, other] = [await (await host(shared, 'a')).start(), await (await host(shared, 'b')).start()];
   await lost.claim('range', ['1']);
   await shared.put('containers/host-a/10.210.0.2', { name: 'web' });
@@ -181,7 +164,7 @@ test('an evicted host loses its claims, and cannot take those of others when it 
 });
 
 test('a running host keeps its claims when its former name is evicted', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const claims = await (await host(shared, 'a')).start();
   await claims.claim('range', ['1']);
   await shared.put('nodes/renamed', { id: 'a', address: '192.0.2.1', subnets: [] });
@@ -199,7 +182,7 @@ test('no part ever belongs to two hosts, even with crashes and an unreliable sto
   });
   await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), async (steps) => {
-      const shared = await openStore();
+      const shared = await temporaryStore();
       const hosts = await Promise.all(HOSTS.map((id) => host(shared, id)));
       let [isAway, isInterrupted] = [false, false];
       const lossy = losingResponses(
@@ -222,14 +205,14 @@ test('no part ever belongs to two hosts, even with crashes and an unreliable sto
 });
 
 test('a host claims one slice in advance, but none of a subnet with few of them', async () => {
-  const claims = await (await host(await openStore(), 'a')).start();
+  const claims = await (await host(await temporaryStore(), 'a')).start();
   for (const subnet of ['10.1.0.0/24', '10.1.0.0/24', '10.2.0.0/25'])
     await new Slices(claims).reserve(subnet, { hosts: 3, isCreator: false });
   assert.deepEqual([claims.of('10.1.0.0/24'), claims.of('10.2.0.0/25')], [['10.1.0.224/27'], []]);
 });
 
 test('a host claims the next slice before its own are full, up to its share of the subnet', async () => {
-  const slices = new Slices(await (await host(await openStore(), 'a')).start());
+  const slices = new Slices(await (await host(await temporaryStore(), 'a')).start());
   const counts: number[] = [];
   for (const used of [0, 16, 17, 48, 60]) {
     await slices.reserve('10.1.0.0/24', { hosts: 3, used });
@@ -239,7 +222,7 @@ test('a host claims the next slice before its own are full, up to its share of t
 });
 
 test('a host claims the next block of identities before its own are full', async () => {
-  const blocks = new IdentityBlocks(await (await host(await openStore(), 'a')).start());
+  const blocks = new IdentityBlocks(await (await host(await temporaryStore(), 'a')).start());
   const counts: number[] = [];
   for (const used of [0, 128, 129, 384, 385]) {
     await blocks.reserve(used);
@@ -249,13 +232,13 @@ test('a host claims the next block of identities before its own are full', async
 });
 
 test('containers that start together claim one slice', async () => {
-  const slices = new Slices(await (await host(await openStore(), 'a')).start());
+  const slices = new Slices(await (await host(await temporaryStore(), 'a')).start());
   await Promise.all([1, 2, 3].map(() => slices.extend('10.1.0.0/24')));
   assert.equal(slices.of('10.1.0.0/24').length, 1);
 });
 
 test('a host that leaves keeps only the parts that it uses', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const claims = await (await host(shared, 'a')).start();
   for (const part of ['1', '2']) await claims.claim('range', [part]);
   await claims.releaseAll((part) => part !== '2');
@@ -266,7 +249,7 @@ test('a host that leaves keeps only the parts that it uses', async () => {
 });
 
 test('a host that leaves claims nothing in advance', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const claims = await (await host(shared, 'a')).start();
   const [blocks, slices] = [new IdentityBlocks(claims), new Slices(claims)];
   await Promise.all([slices.reserve('10.1.0.0/24', { hosts: 1 }), claims.releaseAll()]);
@@ -278,7 +261,7 @@ test('a host that leaves claims nothing in advance', async () => {
 });
 
 test('a host releases unused slices beyond its share of a subnet, and keeps at least one', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const [one, two] = [await host(shared, 'a'), await host(shared, 'b')];
   const [first, second] = [new Slices(await one.start()), new Slices(await two.start())];
   const subnet = '10.1.0.0/25';
@@ -300,7 +283,7 @@ test('a host releases unused slices beyond its share of a subnet, and keeps at l
 });
 
 test('slices of fixed addresses outside of the range do not replace the one inside', async () => {
-  const slices = new Slices(await (await host(await openStore(), 'a')).start());
+  const slices = new Slices(await (await host(await temporaryStore(), 'a')).start());
   const [subnet, range] = ['10.1.0.0/24', '10.1.0.128/25'];
   for (const address of ['10.1.0.53', '10.1.0.80']) await slices.extendTo(subnet, address);
   await slices.reserve(subnet, { hosts: 2, used: 2, range });

@@ -1,20 +1,11 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { silentLog } from '../../base/core/index.ts';
-import { openEmbeddedStore } from '../../base/kvstore/index.ts';
+import { temporaryStore } from '../../base/kvstore/embedded/files.test-support.ts';
 import { Claims } from './claims.ts';
 import { Slices } from './slices.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-slices-'));
-const open = (name: string) => openEmbeddedStore({ file: join(folder, name), log: silentLog });
-const [local, shared] = [await open('local.json'), await open('shared.json')];
-after(async () => {
-  await Promise.all([local.close(), shared.close()]);
-  rmSync(folder, { recursive: true });
-});
+const [local, shared] = [await temporaryStore(), await temporaryStore()];
 
 test('a host reports a subnet of which other hosts have all parts, until it has one', async () => {
   const slices = new Slices(new Claims({ local, shared, id: 'c', name: 'c', log: silentLog }), shared);

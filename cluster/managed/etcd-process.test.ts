@@ -1,22 +1,13 @@
 import assert from 'node:assert/strict';
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { EtcdProcess } from './etcd-process.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-etcd-'));
+const folder = temporaryFolder();
 const path = process.env['PATH'];
 process.env['PATH'] = `${folder}:${path}`;
 const etcd = new EtcdProcess(folder, silentLog);
@@ -27,7 +18,6 @@ const membership = {
 after(async () => {
   await etcd.stop();
   process.env['PATH'] = path;
-  rmSync(folder, { recursive: true });
 });
 
 /** Replaces etcd by a shell script. */

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { installEtcd } from './installed-etcd.test-support.ts';
@@ -17,14 +17,11 @@ interface Member {
 
 /** Starts a member that has worked with a version. */
 async function startMember(t: TestContext, version: string): Promise<Member> {
-  const stateDir = mkdtempSync(join(tmpdir(), 'weir-upgrade-'));
+  const stateDir = temporaryFolder();
   const open = (): ManagedCluster => new ManagedCluster({ stateDir, node: 'host1', log: silentLog });
   const managed = open();
   const { path } = managed.folder;
-  t.after(async () => {
-    await managed.leave();
-    rmSync(stateDir, { recursive: true });
-  });
+  t.after(() => managed.leave());
   const etcd = { peers: '', state: 'new' } as const;
   await managed.folder.write({ cluster: 'shop', node: 'host1', address: '192.0.2.1', urls: [], etcd });
   mkdirSync(join(path, 'etcd'));

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
-import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
-import { openEmbeddedStore } from '../../base/kvstore/index.ts';
+import { temporaryStore } from '../../base/kvstore/embedded/files.test-support.ts';
 import { createAuthority, createHostPair } from '../certificates/authority.ts';
 import { recordCertificate, revokeCertificates } from '../certificates/revocations.ts';
 import { hasExpired, validityProblem } from '../certificates/validity.ts';
@@ -14,12 +14,8 @@ import { keepAuthorityKey, renewExpired } from './expiry.ts';
 import { ManagedCluster } from './managed-cluster.ts';
 
 const YEAR_MS = 366 * 86_400_000;
-const folder = mkdtempSync(join(tmpdir(), 'weir-expiry-'));
-const store = await openEmbeddedStore({ file: join(folder, 'shared.json'), log: silentLog });
-after(async () => {
-  await store.close();
-  rmSync(folder, { recursive: true });
-});
+const folder = temporaryFolder();
+const store = await temporaryStore();
 const authority = await createAuthority('shop');
 await keepAuthority(store, authority);
 const SUBJECT = { name: 'host1', addresses: ['192.0.2.1'] };

@@ -1,7 +1,7 @@
 /** A stand-in for the installed etcd, with any version. */
-import { copyFileSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 
 interface InstalledEtcd extends Disposable {
   /** Replaces the program as a package manager does. The new one runs a shell script, by default for ever. */
@@ -10,7 +10,7 @@ interface InstalledEtcd extends Disposable {
 
 /** Puts the stand-in first in PATH, until the result is disposed. */
 export function installEtcd(first: string): InstalledEtcd {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-etcd-'));
+  const folder = temporaryFolder();
   const path = process.env['PATH'];
   const upgrade = (version: string, script = 'while :; do sleep 0.1; done'): void => {
     const next = join(folder, 'next');
@@ -28,7 +28,6 @@ export function installEtcd(first: string): InstalledEtcd {
     upgrade,
     [Symbol.dispose]: () => {
       process.env['PATH'] = path;
-      rmSync(folder, { recursive: true });
     },
   };
 }

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
-import { openEmbeddedStore } from '../../base/kvstore/index.ts';
+import { temporaryStore } from '../../base/kvstore/embedded/files.test-support.ts';
 import { createAuthority, createHostPair, createRequest } from '../certificates/authority.ts';
 import { evict } from '../nodes/eviction.ts';
 import { admit, createToken, keepAuthority, revokeTokens } from './admission.ts';
@@ -14,8 +14,7 @@ import { decodeToken } from './token.ts';
 const DAY_MS = 86_400_000;
 const folder = temporaryFolder();
 
-const store = await openEmbeddedStore({ file: join(folder, 'shared.json'), log: silentLog });
-after(() => store.close());
+const store = await temporaryStore();
 const authority = await createAuthority('shop');
 await keepAuthority(store, authority);
 const membership = { cluster: 'shop', node: 'host1', address: '192.0.2.1', urls: ['https://192.0.2.1:2479'] };

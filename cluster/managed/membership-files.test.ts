@@ -6,8 +6,8 @@ import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { compareMembershipFiles } from './membership-files.ts';
 import { MembershipFolder } from './membership.ts';
 
-test('deleted files of a member are a difference, unless the host leaves its cluster', async (context) => {
-  const stateDir = temporaryFolder(context);
+test('deleted files of a member are a difference, unless the host leaves its cluster', async () => {
+  const stateDir = temporaryFolder();
   const managed = { folder: new MembershipFolder(stateDir), isLeaving: false };
   const { signal } = new AbortController();
   assert.deepEqual(compareMembershipFiles(managed).differences(signal), []);

@@ -1,13 +1,10 @@
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { test } from 'node:test';
-import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
-import { openEmbeddedStore } from '../../base/kvstore/index.ts';
+import { temporaryStore } from '../../base/kvstore/embedded/files.test-support.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { Nodes } from './nodes.ts';
 
-const folder = temporaryFolder();
 const FACTS = { address: '192.0.2.1', version: '1', subnets: [], canStore: false };
 
 function open(store: Store, name: string, id = name): Nodes {
@@ -17,7 +14,7 @@ function open(store: Store, name: string, id = name): Nodes {
 }
 
 test('lists all running hosts with their latest data', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'all.json'), log: silentLog });
+  const store = await temporaryStore();
   const [one, two] = [open(store, 'one'), open(store, 'two')];
   await one.publish(FACTS);
   await two.publish({ ...FACTS, address: '192.0.2.2' });
@@ -32,11 +29,10 @@ test('lists all running hosts with their latest data', async () => {
   await one.close();
   assert.deepEqual([two.list(), changes], [[expected[1]], 1]);
   await two.close();
-  await store.close();
 });
 
 test('a host that withdraws frees its name at once, but not that of a namesake, and can come back', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'withdrawn.json'), log: silentLog });
+  const store = await temporaryStore();
   const [leaving, other, namesake] = [open(store, 'web'), open(store, 'db'), open(store, 'web', 'b')];
   await leaving.publish(FACTS);
   await namesake.withdraw();
@@ -48,11 +44,10 @@ test('a host that withdraws frees its name at once, but not that of a namesake, 
   await leaving.publish(FACTS);
   assert.ok(other.isPresent('web'));
   for (const each of [leaving, other, namesake]) await each.close();
-  await store.close();
 });
 
 test('refuses the name of another host while that is running', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'names.json'), log: silentLog });
+  const store = await temporaryStore();
   const [first, clone] = [open(store, 'web', 'a'), open(store, 'web', 'b')];
   await first.publish(FACTS);
   await assert.rejects(clone.publish(FACTS), /the host at 192\.0\.2\.1 has the name "web" too/);
@@ -61,11 +56,10 @@ test('refuses the name of another host while that is running', async () => {
   await clone.publish(FACTS);
   assert.equal(clone.namesake, undefined);
   await clone.close();
-  await store.close();
 });
 
 test('a host is lost if it is missing for 30 seconds, also if it was never present', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'lost.json'), log: silentLog });
+  const store = await temporaryStore();
   let now = 0;
   const nodes = new Nodes({ store, name: 'one', id: 'one', log: silentLog, clock: { now: () => now } });
   await store.put('nodes/two', { ...FACTS, id: 'two' });
@@ -82,12 +76,11 @@ test('a host is lost if it is missing for 30 seconds, also if it was never prese
   await store.put('nodes/two', { ...FACTS, id: 'two' });
   assert.deepEqual(lost(), [false, true]);
   await nodes.close();
-  await store.close();
 });
 
 for (const name of ['original', 'copy'])
   test(`refuses a copy of a running host that has the name "${name}"`, async () => {
-    const store = await openEmbeddedStore({ file: join(folder, `${name}.json`), log: silentLog });
+    const store = await temporaryStore();
     const [original, copy] = [open(store, 'original', 'a'), open(store, name, 'a')];
     await original.publish(FACTS);
     await original.publish({ ...FACTS, address: '192.0.2.3' });
@@ -97,14 +90,12 @@ for (const name of ['original', 'copy'])
     await original.close();
     await copy.publish(facts);
     await copy.close();
-    await store.close();
   });
 
 test('a host whose name has changed is no copy of itself while its former entry exists', async () => {
-  const store = await openEmbeddedStore({ file: join(folder, 'renamed.json'), log: silentLog });
+  const store = await temporaryStore();
   const [killed, renamed] = [open(store, 'before', 'a'), open(store, 'after', 'a')];
   await killed.publish(FACTS);
   await assert.doesNotReject(renamed.publish(FACTS));
   await Promise.all([killed.close(), renamed.close()]);
-  await store.close();
 });

@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { ownLabels } from '../labels/own-labels.test-support.ts';
 import { DockerClient, type DockerEvent } from './docker-client.ts';
 
@@ -11,7 +10,7 @@ type Handler = (request: IncomingMessage, response: ServerResponse) => void;
 
 /** Starts a Docker API on its own socket. `requests` contains the requested URLs. */
 async function fakeApi(handler: Handler, mode: 'count' | 'ignore' = 'count') {
-  const socketPath = join(mkdtempSync(join(tmpdir(), 'weir-docker-')), 'docker.sock');
+  const socketPath = join(temporaryFolder(), 'docker.sock');
   const requests: string[] = [];
   const server: Server = createServer((request, response) => {
     requests.push(decodeURIComponent(request.url ?? ''));

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { ownLabels } from '../labels/own-labels.test-support.ts';
 import { DockerClient } from './docker-client.ts';
 
@@ -17,7 +16,7 @@ const CONFIGS: Record<string, object | null> = {
 };
 
 test('a container is restarted for a new address, unless it has a fixed one on any network', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-docker-'));
+  const folder = temporaryFolder();
   const socketPath = join(folder, 'docker.sock');
   const restarted: string[] = [];
   const server = createServer(({ url = '' }, response) => {
@@ -28,10 +27,7 @@ test('a container is restarted for a new address, unless it has a fixed one on a
       .writeHead(action === 'restart' ? 204 : 200)
       .end(JSON.stringify({ NetworkSettings: { Networks } }));
   }).listen(socketPath);
-  context.after(() => {
-    server.close().closeAllConnections();
-    rmSync(folder, { recursive: true });
-  });
+  context.after(() => server.close().closeAllConnections());
   await once(server, 'listening');
   const client = new DockerClient({ socketPath, labels: ownLabels({ mode: 'count' }) });
   const answers: boolean[] = [];

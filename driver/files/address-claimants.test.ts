@@ -9,7 +9,7 @@ const POOL = '10.210.0.0/24';
 const POOL6 = 'fd00:210::/64';
 
 async function setUp(context: TestContext) {
-  const [folder, host] = [new FakeDockerFolder(context), fakeHost()];
+  const [folder, host] = [new FakeDockerFolder(), fakeHost()];
   await host.network('n-app', {}, { pool: POOL, pool6: POOL6 });
   await host.network('n-db', {}, { pool: '10.210.1.0/24' });
   await host.endpoints.setNetworkName('n-app', 'app');

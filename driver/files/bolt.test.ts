@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
 import { readBucket } from './bolt.ts';
 import { BridgeDatabase } from './bridge-records.ts';
@@ -14,16 +14,16 @@ import { DATABASE } from './sandbox-record.ts';
 const FILE = gunzipSync(readFileSync(new URL('../../../driver/files/bolt.test.db.gz', import.meta.url)));
 const META_PAGES = 2 * 4096;
 
-function database(context: TestContext, content = FILE): BridgeDatabase {
-  const folder = new FakeDockerFolder(context);
+function database(content = FILE): BridgeDatabase {
+  const folder = new FakeDockerFolder();
   folder.write(DATABASE, '');
   const opened = new BridgeDatabase(folder.path);
   writeFileSync(opened.path, content);
   return opened;
 }
 
-test('reads inline buckets, long values and branch pages, but no deleted record', (context) => {
-  const { path } = database(context);
+test('reads inline buckets, long values and branch pages, but no deleted record', () => {
+  const { path } = database();
   const read = (name: string): string[][] => [...readBucket(path, name)].map((record) => record.map(String));
   const keys = Array.from({ length: 100 }, (_, at) => String(100 + at)).filter((key) => key !== '150');
   assert.deepEqual(read('inline'), [['a', '1']]);
@@ -36,18 +36,18 @@ test('reads inline buckets, long values and branch pages, but no deleted record'
   assert.deepEqual(read('missing'), []);
 });
 
-test('refuses a damaged database, and does not answer from an earlier read', (context) => {
-  database(context).read();
-  assert.throws(() => database(context, FILE.subarray(0, META_PAGES)).read(), /cut short/);
-  assert.throws(() => database(context, Buffer.alloc(0)).read(), /no database/);
-  assert.throws(() => database(context, Buffer.from(FILE).fill(0, META_PAGES)).read(), /unknown kind/);
+test('refuses a damaged database, and does not answer from an earlier read', () => {
+  database().read();
+  assert.throws(() => database(FILE.subarray(0, META_PAGES)).read(), /cut short/);
+  assert.throws(() => database(Buffer.alloc(0)).read(), /no database/);
+  assert.throws(() => database(Buffer.from(FILE).fill(0, META_PAGES)).read(), /unknown kind/);
 });
 
-test("lists Docker's bridges with the endpoints that have joined a network namespace", (context) => {
+test("lists Docker's bridges with the endpoints that have joined a network namespace", () => {
   const {
     bridges,
     endpoints: [build, web, ...others],
-  } = database(context).read();
+  } = database().read();
   const bridge = {
     id: 'n1',
     name: 'shop',

@@ -1,7 +1,7 @@
 /** Docker's records of bridges, in databases that the tests write. bolt.test.ts reads one that bbolt has written. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { BridgeDatabase, type BridgeRecords } from './bridge-records.ts';
 import { FakeDockerFolder, idOf } from './docker.test-support.ts';
 
@@ -39,8 +39,8 @@ const WEB = {
 };
 
 /** Returns a function that stores the records of `WEB` with a change, and reads them. Null is an empty record. */
-function reader(context: TestContext) {
-  const database = new BridgeDatabase(new FakeDockerFolder(context).path);
+function reader() {
+  const database = new BridgeDatabase(new FakeDockerFolder().path);
   let last = 0;
   return (change: Record<string, object | null | undefined> = {}, version = ++last): BridgeRecords => {
     const records = Object.entries<object | null | undefined>({ ...WEB, ...change })
@@ -54,9 +54,9 @@ function reader(context: TestContext) {
   };
 }
 
-test("reads only weir's options of a network and of an endpoint", (context) => {
+test("reads only weir's options of a network and of an endpoint", () => {
   const options = { 'weir.egress': 'none', 'com.docker.network.driver.mtu': '1400' };
-  const { bridges, endpoints } = reader(context)({
+  const { bridges, endpoints } = reader()({
     'network/n/': { name: 'shop', generic: { 'com.docker.network.generic': options } },
     'endpoint/n/e/': { name: 'web', sandbox: 's', generic: options },
   });
@@ -64,26 +64,26 @@ test("reads only weir's options of a network and of an endpoint", (context) => {
   assert.deepEqual([bridges[0]?.options, endpoints[0]?.options], [own, own]);
 });
 
-test('an endpoint has an address only of the families for which Docker has stored one', (context) => {
-  const read = reader(context);
+test('an endpoint has an address only of the families for which Docker has stored one', () => {
+  const read = reader();
   assert.deepEqual(read().endpoints[0]?.addresses, { ipv4: '172.18.0.2' });
   const onlySix = { ...WEB['bridge-endpoint/e/'], Addr: '<nil>', Addrv6: 'fd00::2/64' };
   assert.deepEqual(read({ 'bridge-endpoint/e/': onlySix }).endpoints[0]?.addresses, { ipv6: 'fd00::2' });
 });
 
-test('an endpoint is listed only when all records that belong to it exist', (context) => {
-  const read = reader(context);
+test('an endpoint is listed only when all records that belong to it exist', () => {
+  const read = reader();
   assert.equal(read().endpoints.length, 1);
   for (const key of Object.keys(WEB)) assert.deepEqual(read({ [key]: undefined }).endpoints, [], key);
 });
 
-test('the empty records of folders, which older versions of Docker store, are skipped', (context) => {
-  const read = reader(context);
+test('the empty records of folders, which older versions of Docker store, are skipped', () => {
+  const read = reader();
   assert.deepEqual(read({ 'bridge/': null, 'bridge-endpoint/': null }), read());
 });
 
-test('a record is parsed again when its version changes or it is created anew, and only then', (context) => {
-  const read = reader(context);
+test('a record is parsed again when its version changes or it is created anew, and only then', () => {
+  const read = reader();
   const nameAfter = (name: string | undefined, version: number): string | undefined =>
     read({ 'network/n/': name === undefined ? undefined : { name } }, version).bridges[0]?.name;
   assert.deepEqual([nameAfter('a', 1), nameAfter('b', 1), nameAfter('c', 2)], ['a', 'a', 'c']);

@@ -9,7 +9,7 @@ const FIXED = { networks: { app: { IPAMConfig: { IPv4Address: '10.210.0.9' } } }
 
 /** `isAllowed` says for which keys the kernel has a watch left. */
 function setUp(context: TestContext, isAllowed = (_key: string): boolean => true) {
-  const folder = new FakeDockerFolder(context);
+  const folder = new FakeDockerFolder();
   const visited: string[] = [];
   const index = new ContainerIndex(() => {
     const changes = new FolderChanges();

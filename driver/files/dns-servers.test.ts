@@ -31,15 +31,15 @@ test('servers that Docker is configured to use replace those of the host', () =>
   assert.deepEqual(find({ ...host, '/cmdline': 'dockerd\0--dns\x00192.0.2.54\0' }), ['192.0.2.54']);
 });
 
-test('reads search domains only from the start of a file, which a container can enlarge', (context) => {
-  const folder = temporaryFolder(context);
+test('reads search domains only from the start of a file, which a container can enlarge', () => {
+  const folder = temporaryFolder();
   const path = join(folder, 'resolv.conf');
   writeFileSync(path, `search Corp.example. lan . # old${'\n'.repeat(5000)}search late`);
   assert.deepEqual(readSearchDomains(path), ['corp.example', 'lan']);
 });
 
-test('knows that Docker has started a container without any DNS server', (context) => {
-  const folder = temporaryFolder(context);
+test('knows that Docker has started a container without any DNS server', () => {
+  const folder = temporaryFolder();
   const path = join(folder, 'resolv.conf');
   assert.equal(hasNoServers(path), false);
   writeFileSync(path, 'nameserver 127.0.0.11\n# ExtServers: [host(192.0.2.53)]\n');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { describeError, HostError, monotonicClock } from '../../base/core/index.ts';
 import { ownLabels } from '../labels/own-labels.test-support.ts';
 import { FakeDockerFolder, idOf } from './docker.test-support.ts';
@@ -17,8 +17,8 @@ function filesIn(folder: DockerFolderSource, mode: 'count' | 'ignore' = 'count')
 }
 
 /** Creates Docker's folder with a container `web` on the networks `app` and `none`. */
-function docker(context: TestContext): FakeDockerFolder {
-  const folder = new FakeDockerFolder(context);
+function docker(): FakeDockerFolder {
+  const folder = new FakeDockerFolder();
   const networks = { app: { NetworkID: 'n-app' }, none: null };
   folder.container('web', { image: 'sha256:2f', labels: { role: 'server', maker: 'x' }, networks });
   folder.namespace('other', 'f'.repeat(12));
@@ -27,8 +27,8 @@ function docker(context: TestContext): FakeDockerFolder {
   return folder;
 }
 
-test('finds a container with its labels by its network namespace', async (context) => {
-  const folder = docker(context);
+test('finds a container with its labels by its network namespace', async () => {
+  const folder = docker();
   const files = filesIn(() => folder);
   assert.deepEqual(await files.containerIn(`/run/docker/netns/${SANDBOX}`), {
     id: idOf('web'),
@@ -38,16 +38,16 @@ test('finds a container with its labels by its network namespace', async (contex
   });
 });
 
-test('ignores labels of the image if configured', async (context) => {
-  const folder = docker(context);
+test('ignores labels of the image if configured', async () => {
+  const folder = docker();
   const files = filesIn(() => folder, 'ignore');
   assert.deepEqual((await files.containerIn(SANDBOX))?.labels, { role: 'server' });
   rmSync(join(folder.path, 'image'), { recursive: true });
   assert.deepEqual((await files.containerIn(SANDBOX))?.labels, { role: 'server' }, 'it is decided once');
 });
 
-test('leaves a container to the API if it names a service and no file has its image', async (context) => {
-  const folder = docker(context);
+test('leaves a container to the API if it names a service and no file has its image', async () => {
+  const folder = docker();
   folder.container('web', { image: 'sha256:3f', labels: { 'com.docker.compose.service': 'api' } });
   assert.equal(await filesIn(() => folder).containerIn(SANDBOX), undefined);
 });
@@ -56,8 +56,8 @@ for (const [which, root] of [
   ['that dockerd has started', 'containerd/daemon'],
   ['that is a service', 'service'],
 ])
-  test(`reads the labels of an image from a containerd ${which}`, async (context) => {
-    const folder = docker(context);
+  test(`reads the labels of an image from a containerd ${which}`, async () => {
+    const folder = docker();
     const labels = { 'weir.service': 'web:80', 'weir.publish': '22:80' };
     folder.container('web', { image: 'sha256:3f', manifest: 'sha256:4f', labels });
     const blobs = `${root}/io.containerd.content.v1.content/blobs/sha256`;
@@ -68,8 +68,8 @@ for (const [which, root] of [
     });
   });
 
-test('warns about labels for weir that are ignored because the image has them too', async (context) => {
-  const folder = docker(context);
+test('warns about labels for weir that are ignored because the image has them too', async () => {
+  const folder = docker();
   const labels = { 'weir.service': 'web:80', 'weir.publish': '8080:80', maker: 'x' };
   folder.container('web', { image: 'sha256:2f', labels });
   folder.write('image/overlay2/imagedb/content/sha256/2f', {
@@ -79,8 +79,8 @@ test('warns about labels for weir that are ignored because the image has them to
   assert.deepEqual(found?.ignoredLabels, ['weir.service']);
 });
 
-test('finds containers with rules in their labels that another network bypasses', (context) => {
-  const folder = docker(context);
+test('finds containers with rules in their labels that another network bypasses', () => {
+  const folder = docker();
   const labels = { 'weir.egress': 'none' };
   const [ours, other] = [{ NetworkID: 'n-app' }, { NetworkID: 'n-other' }];
   folder.container('web', { isRunning: true, labels, networks: { app: ours } });
@@ -99,8 +99,8 @@ test('finds containers with rules in their labels that another network bypasses'
   );
 });
 
-test('returns undefined for an unknown namespace, without dockerd, or for a removed container', async (context) => {
-  const folder = docker(context);
+test('returns undefined for an unknown namespace, without dockerd, or for a removed container', async () => {
+  const folder = docker();
   const files = filesIn(() => folder);
   assert.equal(await files.containerIn('000000000000'), undefined);
   assert.equal(await files.containerIn('1-abc'), undefined);
@@ -109,8 +109,8 @@ test('returns undefined for an unknown namespace, without dockerd, or for a remo
   assert.equal(await files.containerIn(SANDBOX), undefined);
 });
 
-test('a container whose process has ended is not usable, although Docker has not stored its end', (context) => {
-  const folder = docker(context);
+test('a container whose process has ended is not usable, although Docker has not stored its end', () => {
+  const folder = docker();
   const files = filesIn(() => folder);
   const read = (): boolean[] => [files.runsWithoutHealthCheck(idOf('web')), files.hasEnded(idOf('web'))];
   assert.deepEqual(read(), [false, false], 'it was not started');
@@ -120,8 +120,8 @@ test('a container whose process has ended is not usable, although Docker has not
   assert.deepEqual(read(), [false, true]);
 });
 
-test("reports why Docker's files cannot be used", (context) => {
-  const folder = docker(context);
+test("reports why Docker's files cannot be used", () => {
+  const folder = docker();
   const files = filesIn(() => folder);
   const refusal = (message: RegExp): void =>
     assert.throws(
@@ -144,8 +144,8 @@ test("reports why Docker's files cannot be used", (context) => {
   });
 });
 
-test('finds containers whose DNS queries Docker forwards from the host', (context) => {
-  const folder = docker(context);
+test('finds containers whose DNS queries Docker forwards from the host', () => {
+  const folder = docker();
   let isRunning = true;
   const files = filesIn(() => (isRunning ? folder : undefined));
   const serversOf = (name: string, sandbox: string): readonly string[] | undefined =>
@@ -183,8 +183,8 @@ test('finds containers whose DNS queries Docker forwards from the host', (contex
   assert.deepEqual(serversOf('inside', '1'.repeat(12)), [], 'dockerd restarts');
 });
 
-test('a container keeps the DNS servers from its start', (context) => {
-  const folder = docker(context);
+test('a container keeps the DNS servers from its start', () => {
+  const folder = docker();
   const files = filesIn(() => folder);
   const defaults = files.dnsServers.of(idOf('web'));
   const servers = ['192.0.2.53', '2001:db8::53'];
@@ -197,8 +197,8 @@ test('a container keeps the DNS servers from its start', (context) => {
   assert.deepEqual(files.dnsServers.of(idOf('other')), defaults);
 });
 
-test('knows the DNS names that Docker resolves for a container', (context) => {
-  const folder = docker(context);
+test('knows the DNS names that Docker resolves for a container', () => {
+  const folder = docker();
   const app = { NetworkID: 'n-app', Aliases: ['Mock.example'], IPAddress: '10.1.2.3' };
   folder.container('web', { networks: { app }, isRunning: true });
   folder.container('db', { networks: { app: { NetworkID: 'n-app' } } });
@@ -218,8 +218,8 @@ test('knows the DNS names that Docker resolves for a container', (context) => {
   assert.deepEqual(known, [true, false, false]);
 });
 
-test('Docker resolves no name of a container that is stopped or only created, unless it has an endpoint', (context) => {
-  const folder = docker(context);
+test('Docker resolves no name of a container that is stopped or only created, unless it has an endpoint', () => {
+  const folder = docker();
   const Links = ['old:linked', 'web:www'];
   folder.container('web', { networks: { app: { NetworkID: 'n-app', Links } }, isRunning: true });
   folder.container('old', { networks: { app: { NetworkID: 'n-app', Aliases: ['pay.example'] } } });
@@ -240,7 +240,7 @@ test('Docker resolves no name of a container that is stopped or only created, un
 });
 
 test('an endpoint gives a container the names of its network, and other names wait until the cache expires', (context) => {
-  const folder = docker(context);
+  const folder = docker();
   const [front, back] = [{ NetworkID: 'n-front' }, { NetworkID: 'n-back' }];
   folder.container('web', { networks: { front }, isRunning: true });
   folder.container('db', { networks: { back }, isRunning: true });
@@ -258,8 +258,8 @@ test('an endpoint gives a container the names of its network, and other names wa
   assert.match(namesWith(), /new\.front/);
 });
 
-test('the private names of a container are those of --link and --add-host', (context) => {
-  const folder = docker(context);
+test('the private names of a container are those of --link and --add-host', () => {
+  const folder = docker();
   folder.container('client', { networks: { app: { Links: ['web:git.example'] } } });
   folder.write(`containers/${idOf('client')}/hostconfig.json`, {
     Links: ['/db:/client/db.example'],

@@ -1,8 +1,7 @@
 /** Creates Docker's data folder for tests, in the format of dockerd. */
-import { appendFileSync, mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, mkdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import type { DockerFolder } from './docker-folder.ts';
 
 interface NetworkOptions {
@@ -38,12 +37,11 @@ export class FakeDockerFolder implements DockerFolder {
   readonly path: string;
   readonly mounts: string;
 
-  constructor(context: TestContext) {
-    this.path = mkdtempSync(join(tmpdir(), 'weir-docker-'));
+  constructor() {
+    this.path = temporaryFolder();
     this.mounts = join(this.path, 'mounts');
     writeFileSync(this.mounts, '');
     this.write('network/files/local-kv.db', '\0\0\u0001');
-    context.after(() => rmSync(this.path, { recursive: true }));
   }
 
   write(file: string, content: unknown): void {

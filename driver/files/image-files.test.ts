@@ -4,7 +4,7 @@ import { FakeDockerFolder, idOf } from './docker.test-support.ts';
 import { DockerImageFiles } from './image-files.ts';
 
 test('searches the processes for containerd only if that stores the image', async (context) => {
-  const folder = new FakeDockerFolder(context);
+  const folder = new FakeDockerFolder();
   const containerdFolder = context.mock.fn((): undefined => undefined);
   const files = new DockerImageFiles({ folder: () => folder, containerdFolder });
   folder.container('classic');

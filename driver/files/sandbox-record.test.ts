@@ -9,8 +9,8 @@ const [OWN, FORMER, OTHER] = ['aaaaaaaaaaaa', 'bbbbbbbbbbbb', 'cccccccccccc'];
 const record = (name: string, container: string): string =>
   JSON.stringify({ ID: name.padEnd(64, '1'), Cid: idOf(container) });
 
-test('finds a record wherever the parts in which the database is read divide it', (context) => {
-  const folder = new FakeDockerFolder(context);
+test('finds a record wherever the parts in which the database is read divide it', () => {
+  const folder = new FakeDockerFolder();
   const near = Array.from({ length: 160 }, (_, less) => 2 ** 17 - less);
   for (const offset of [0, ...near, 3 * 2 ** 17]) {
     folder.write(DATABASE, 'x'.repeat(offset) + record(OWN, 'web'));
@@ -19,8 +19,8 @@ test('finds a record wherever the parts in which the database is read divide it'
   }
 });
 
-test('takes no record of another namespace or container, nor a label that imitates one', (context) => {
-  const folder = new FakeDockerFolder(context);
+test('takes no record of another namespace or container, nor a label that imitates one', () => {
+  const folder = new FakeDockerFolder();
   const label = JSON.stringify({ label: record(OWN, 'db') });
   const endpoint = JSON.stringify({ ID: idOf('web'), Sid: OWN });
   folder.write(

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import test, { type TestContext } from 'node:test';
+import test from 'node:test';
 import type { CountedLabels, Labels } from '../../network/endpoint/index.ts';
 import { FakeDockerFolder, idOf } from '../files/docker.test-support.ts';
 import { DockerImageFiles } from '../files/image-files.ts';
@@ -22,9 +22,9 @@ interface Candidate {
   aliases?: string[];
 }
 
-function labelsOf(context: TestContext, candidate: Candidate): Promise<CountedLabels> {
+function labelsOf(candidate: Candidate): Promise<CountedLabels> {
   const { labels = OF_HOOK, image = 'built', volumesFrom = [idOf('app')], aliases = ['app'] } = candidate;
-  const folder = new FakeDockerFolder(context);
+  const folder = new FakeDockerFolder();
   folder.container('app', { image: 'built', labels: { ...OF_APP, 'weir.service': 'api:80' } });
   folder.container('data', { labels: { ...OF_APP, 'com.docker.compose.service': 'data' } });
   folder.container('new', { image, labels, networks: { shop: { Aliases: aliases } } });
@@ -36,34 +36,34 @@ function labelsOf(context: TestContext, candidate: Candidate): Promise<CountedLa
   );
 }
 
-test("a hook without a mark has its service's labels, except those that make a backend", async (context) => {
-  assert.deepEqual(await labelsOf(context, {}), { labels: OF_APP, hookOf: 'app' });
+test("a hook without a mark has its service's labels, except those that make a backend", async () => {
+  assert.deepEqual(await labelsOf({}), { labels: OF_APP, hookOf: 'app' });
 });
 
-test("the rules of a hook's own image restrict it too", async (context) => {
+test("the rules of a hook's own image restrict it too", async () => {
   const hook = { image: 'strict', labels: { ...OF_HOOK, ...IMAGES['strict'] } };
-  assert.deepEqual(await labelsOf(context, hook), {
+  assert.deepEqual(await labelsOf(hook), {
     labels: OF_APP,
     imageRules: { ingress: 'none' },
     hookOf: 'app',
   });
 });
 
-test("an image with a service's labels does not get its identity by sharing its volumes", async (context) => {
-  assert.deepEqual(await labelsOf(context, { aliases: [] }), { labels: {} });
+test("an image with a service's labels does not get its identity by sharing its volumes", async () => {
+  assert.deepEqual(await labelsOf({ aliases: [] }), { labels: {} });
 });
 
-test('a service with the volumes of another one is no hook, also if that one is gone', async (context) => {
+test('a service with the volumes of another one is no hook, also if that one is gone', async () => {
   for (const source of ['data', 'gone'])
-    assert.deepEqual(await labelsOf(context, { labels: OF_APP, volumesFrom: [idOf(source)] }), {
+    assert.deepEqual(await labelsOf({ labels: OF_APP, volumesFrom: [idOf(source)] }), {
       labels: OF_APP,
     });
 });
 
-test("a hook is refused if its service's container is not found", async (context) => {
+test("a hook is refused if its service's container is not found", async () => {
   const marked = { ...OF_HOOK, 'com.docker.compose.hook': 'pre_start' };
   for (const hook of [{ volumesFrom: [idOf('gone')] }, { labels: marked, volumesFrom: [] }])
-    await assert.rejects(labelsOf(context, hook), { code: 'LABELS_UNKNOWN' });
+    await assert.rejects(labelsOf(hook), { code: 'LABELS_UNKNOWN' });
 });
 
 test('a hook has its own labels and image rules, except where its service has others', () => {
@@ -76,10 +76,10 @@ test('a hook has its own labels and image rules, except where its service has ot
   });
 });
 
-test("a hook has labels of its own only if its image is not the service's", async (context) => {
+test("a hook has labels of its own only if its image is not the service's", async () => {
   const labels = { ...OF_HOOK, maker: 'x' };
-  assert.deepEqual((await labelsOf(context, { labels })).labels, OF_APP);
-  assert.deepEqual((await labelsOf(context, { labels, image: 'other' })).labels, { ...OF_APP, maker: 'x' });
+  assert.deepEqual((await labelsOf({ labels })).labels, OF_APP);
+  assert.deepEqual((await labelsOf({ labels, image: 'other' })).labels, { ...OF_APP, maker: 'x' });
 });
 
 test('a hook belongs to a container of the same project and service, which needs the mark or an alias', () => {

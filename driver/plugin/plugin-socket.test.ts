@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { until } from '../../base/core/wait.test-support.ts';
@@ -22,12 +22,12 @@ const CLIENT = `
   for (let count = left; count > 0; count--)
     require('node:net').connect(process.argv[1]).write(process.argv[2], () => --left === 0 && process.exit());`;
 
-function socketPath(context: TestContext): string {
-  return join(temporaryFolder(context), 'weir.sock');
+function socketPath(): string {
+  return join(temporaryFolder(), 'weir.sock');
 }
 
-test('a busy agent that stops still takes every call that waits in the backlog of its socket', async (context) => {
-  const path = socketPath(context);
+test('a busy agent that stops still takes every call that waits in the backlog of its socket', async () => {
+  const path = socketPath();
   let accepted = 0;
   const accept = (): void => {
     accepted++;
@@ -42,8 +42,8 @@ test('a busy agent that stops still takes every call that waits in the backlog o
   assert.equal(accepted, CALLS);
 });
 
-test('an agent that stops answers a slow dockerd, which has connected but not sent its call yet', async (context) => {
-  const path = socketPath(context);
+test('an agent that stops answers a slow dockerd, which has connected but not sent its call yet', async () => {
+  const path = socketPath();
   const listener = await listenForDocker((_, response) => response.end('{}'), path);
   const client = connect(path);
   const [closed, response] = [listener.close(), text(client)];

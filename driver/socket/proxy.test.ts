@@ -18,8 +18,8 @@ async function listen(server: Server, path: string): Promise<void> {
   await once(server.listen(path), 'listening');
 }
 
-function paths(context: TestContext): { path: string; dockerSocket: string } {
-  const folder = temporaryFolder(context);
+function paths(): { path: string; dockerSocket: string } {
+  const folder = temporaryFolder();
   return { path: join(folder, 'proxy'), dockerSocket: join(folder, 'docker') };
 }
 
@@ -34,7 +34,7 @@ async function startProxy(context: TestContext, where: ReturnType<typeof paths>)
 type Dockerd = (socket: Socket, head: string) => unknown;
 
 /** Returns the path of a proxy in front of `dockerd`. */
-async function proxyOf(context: TestContext, dockerd: Dockerd, where = paths(context)): Promise<string> {
+async function proxyOf(context: TestContext, dockerd: Dockerd, where = paths()): Promise<string> {
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     void readHead(socket.on('error', () => {})).then((head) => dockerd(socket, head));
   });
@@ -120,7 +120,7 @@ test('lists the published ports of a container that dockerd does not inspect', a
 });
 
 test('answers with an error in Docker’s format while dockerd is not running', async (context) => {
-  const where = paths(context);
+  const where = paths();
   await startProxy(context, where);
   for (const target of ['/_ping', '/containers/json']) {
     const response = await exchange(where.path, `GET ${target} HTTP/1.1\r\n\r\n`);
@@ -134,14 +134,14 @@ test('does not open the socket to users whom a folder keeps from Docker’s sock
 });
 
 test('replaces the empty folder that a mount has left in place of the socket', async (context) => {
-  const where = paths(context);
+  const where = paths();
   mkdirSync(where.path);
   await startProxy(context, where);
   assert.ok(statSync(where.path).isSocket());
 });
 
 test('does not listen at the path of Docker’s socket, or where a link from it leads', async (context) => {
-  const { path, dockerSocket: link } = paths(context);
+  const { path, dockerSocket: link } = paths();
   symlinkSync(path, link);
   for (const dockerSocket of [path, link]) {
     await startProxy(context, { path, dockerSocket });

@@ -9,8 +9,8 @@ import type { DockerConfig } from '../../driver/settings.ts';
 import { AdoptionRecords } from './records.ts';
 import { requireNoStacks } from './removal.ts';
 
-test('with the agent and dockerd stopped, an adopted project and an unfinished move each prevent the removal', async (context) => {
-  const stateDir = temporaryFolder(context);
+test('with the agent and dockerd stopped, an adopted project and an unfinished move each prevent the removal', async () => {
+  const stateDir = temporaryFolder();
   const config = {
     stateDir,
     dockerSocket: join(stateDir, 'docker.sock'),

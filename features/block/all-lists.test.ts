@@ -13,7 +13,7 @@ const INVALID = { code: 'BLOCK_LIST_INVALID' };
 
 async function open(
   context: TestContext,
-  folder = temporaryFolder(context),
+  folder = temporaryFolder(),
 ): Promise<{ all: AllLists; domains: DomainLists; folder: string; clock: { uptime: number } }> {
   const domains = await DomainLists.open(folder);
   const { lists, host } = await startHost(context);
@@ -149,7 +149,7 @@ test('domains outlast a restart, and a damaged file is a failure until the next 
 });
 
 test('domains that cannot be saved apply with a warning, and are saved later', async (context) => {
-  const { all, domains, folder } = await open(context, join(temporaryFolder(context), 'block'));
+  const { all, domains, folder } = await open(context, join(temporaryFolder(), 'block'));
   writeFileSync(folder, '');
   assert.match((await all.add('a', ['a.test'])).warnings.join(), /in force, but not saved/);
   for (const lost of [folder, join(folder, 'a.domains')]) {
@@ -212,14 +212,14 @@ test('a change of only domains leaves the addresses alone, even if their file is
   const { host } = await startHost(context);
   mkdirSync(host.folder, { recursive: true });
   for (const name of ['a.list', '_exempt.list']) writeFileSync(join(host.folder, name), 'damaged');
-  const all = new AllLists(await host.start(), await DomainLists.open(temporaryFolder(context)));
+  const all = new AllLists(await host.start(), await DomainLists.open(temporaryFolder()));
   assert.equal((await all.add('a', ['a.test'])).added, 1);
   assert.equal((await all.delete('a', ['a.test'])).removed, 1);
   assert.deepEqual(await all.exempt('add', ['b.test']), ['b.test']);
 });
 
 test('no domain is deleted from a list whose domains cannot be read, and the status counts none of them', async (context) => {
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   writeFileSync(join(folder, 'a.domains'), 'damaged');
   const { all } = await open(context, folder);
   await assert.rejects(all.delete('a', ['a.test']), INVALID);

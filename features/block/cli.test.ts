@@ -17,7 +17,7 @@ const { fakeAgent, runWeir } = withCommands(addBlock);
 async function startImports(
   context: TestContext,
 ): Promise<{ host: Host; load: (...contents: (string | Buffer)[]) => Promise<Ran> }> {
-  const [{ host, lists }, folder] = [await startHost(context), temporaryFolder(context)];
+  const [{ host, lists }, folder] = [await startHost(context), temporaryFolder()];
   const socket = join(folder, 'weir.sock');
   const listener = await listenOnSocket((request, response) => {
     const query = { files: new URL(request.url!, 'http://weir').searchParams.getAll('files') };

@@ -1,4 +1,5 @@
 /** Block lists on a simulated host: real files, but no kernel, and a clock that the test moves. */
+import { mkdirSync, rmSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import { join } from 'node:path';
@@ -169,7 +170,7 @@ export class Host {
   #lists: BlockLists | undefined;
 
   constructor(context: TestContext) {
-    [this.folder, this.clock] = [join(temporaryFolder(context), 'block'), stopClock(context)];
+    [this.folder, this.clock] = [join(temporaryFolder(), 'block'), stopClock(context)];
   }
 
   /** The entries in the kernel, whatever their scope is. */
@@ -201,4 +202,11 @@ export class Host {
 export async function startHost(context: TestContext): Promise<{ host: Host; lists: BlockLists }> {
   const host = new Host(context);
   return { host, lists: await host.start() };
+}
+
+/** Makes writes to a file fail, also for root. Returns a function that ends that. */
+export function obstruct({ folder }: Host, name: string): () => void {
+  rmSync(join(folder, name), { force: true });
+  mkdirSync(join(folder, name, 'in the way'), { recursive: true });
+  return () => rmSync(join(folder, name), { recursive: true });
 }

@@ -8,7 +8,7 @@ import { ImportTimes } from './import-times.ts';
 
 test('the time of an import outlasts a restart, and its file goes with the last list', async (context) => {
   stopClock(context);
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   const times = new ImportTimes(folder);
   times.forget('unknown');
   assert.equal(times.outdatedFile, undefined);
@@ -20,8 +20,8 @@ test('the time of an import outlasts a restart, and its file goes with the last 
   assert.deepEqual(readdirSync(folder), []);
 });
 
-test('a time that is no number is ignored', (context) => {
-  const folder = temporaryFolder(context);
+test('a time that is no number is ignored', () => {
+  const folder = temporaryFolder();
   writeFileSync(join(folder, 'imports.json'), '{"a":"yesterday","b":5}');
   assert.deepEqual([...new ImportTimes(folder).all], [['b', 5]]);
 });

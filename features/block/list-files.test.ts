@@ -73,8 +73,8 @@ test('an entry shows when it ends, unless it lasts for ever or beyond the clock'
   );
 });
 
-test('a file counts as changed by another program only if its list was read or written, and still exists', async (context) => {
-  const folder = temporaryFolder(context);
+test('a file counts as changed by another program only if its list was read or written, and still exists', async () => {
+  const folder = temporaryFolder();
   const changed = (files: ListFiles): string[] => files.changed().map(({ name }) => name);
   const [first, second] = [new ListFiles(folder, '.list'), new ListFiles(folder, '.list')];
   for (const name of ['a', 'deleted']) await first.save(name, { entries, scope: {} });

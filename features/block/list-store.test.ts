@@ -5,20 +5,13 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Entries, FOREVER, MAX_ENTRIES } from './entries.ts';
-import { entriesOf, file, type Host, startHost } from './host.test-support.ts';
+import { entriesOf, file, type Host, obstruct, startHost } from './host.test-support.ts';
 import { MAPPED } from './prefix.ts';
 import { readSurroundings, saveSurroundings } from './saved-surroundings.ts';
 
 const [A, B, C] = ['20.0.0.1', '20.0.0.2', '20.0.0.3'];
 const FULL = { code: 'BLOCK_LIST_FULL' };
 const filesOf = ({ folder }: Host): string[] => readdirSync(folder).toSorted();
-
-/** Makes writes to a file fail, also for root. Returns a function that ends that. */
-function obstruct({ folder }: Host, name: string): () => void {
-  rmSync(join(folder, name), { force: true });
-  mkdirSync(join(folder, name, 'in the way'), { recursive: true });
-  return () => rmSync(join(folder, name), { recursive: true });
-}
 
 test('after a reboot the stored lists are in force again, and other files are no lists', async (context) => {
   const { host, lists } = await startHost(context);
@@ -247,8 +240,8 @@ test('surroundings that cannot be saved are a warning, and the entries are in fo
   assert.equal(lists.status()?.state, 'ok');
 });
 
-test('saved surroundings are written only if they change, and count only if all their fields are lists of texts', async (context) => {
-  const folder = temporaryFolder(context);
+test('saved surroundings are written only if they change, and count only if all their fields are lists of texts', async () => {
+  const folder = temporaryFolder();
   const [path, saved] = [join(folder, 'surroundings.json'), { devices: ['eth0'], sources: [A], subnets: [] }];
   assert.equal(await readSurroundings(folder), undefined);
   await saveSurroundings(folder, saved);

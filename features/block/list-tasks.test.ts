@@ -1,9 +1,7 @@
 /** When the background tasks of the lists work, and that they rest otherwise. */
 import assert from 'node:assert/strict';
-import { mkdirSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { file, type Host, startHost } from './host.test-support.ts';
+import { file, type Host, obstruct, startHost } from './host.test-support.ts';
 import { NO_LIST } from './stored-lists.ts';
 
 const [A, B] = ['20.0.0.1', '20.0.0.2'];
@@ -14,13 +12,6 @@ async function settledHost(context: TestContext) {
   await lists.add('a', [A]);
   await host.pass();
   return { host, lists, enforced: context.mock.method(host.dropper, 'enforce').mock };
-}
-
-/** Makes writes to a file fail, also for root. Returns a function that ends that. */
-function obstruct({ folder }: Host, name: string): () => void {
-  rmSync(join(folder, name));
-  mkdirSync(join(folder, name, 'in the way'), { recursive: true });
-  return () => rmSync(join(folder, name), { recursive: true });
 }
 
 function nextTidying({ supervisor }: Host): number | undefined {

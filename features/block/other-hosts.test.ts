@@ -92,10 +92,7 @@ async function startCluster(
   } = await startHost(context);
   const hosts = new Map<string, Host>();
   const addHost = async (name: string): Promise<Host> => {
-    const host = new Host(
-      new AllLists(lists, await DomainLists.open(temporaryFolder(context))),
-      temporaryFolder(context),
-    );
+    const host = new Host(new AllLists(lists, await DomainLists.open(temporaryFolder())), temporaryFolder());
     for (const [otherName, other] of hosts) {
       other.peers.set(name, host);
       host.peers.set(otherName, other);

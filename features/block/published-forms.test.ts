@@ -7,7 +7,7 @@ import { DomainLists } from './domains/domain-lists.ts';
 import { file, startHost } from './host.test-support.ts';
 
 async function open(context: TestContext): Promise<AllLists> {
-  return new AllLists((await startHost(context)).lists, await DomainLists.open(temporaryFolder(context)));
+  return new AllLists((await startHost(context)).lists, await DomainLists.open(temporaryFolder()));
 }
 
 function assertVerdicts(all: AllLists, blocked: string, free: string): void {

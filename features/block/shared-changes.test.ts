@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { ChangeLog, type SharedChange } from './change-log.ts';
 import { SharedChanges } from './shared-changes.ts';
@@ -12,8 +12,8 @@ function changeAt(time: number, entries: string, more: Partial<SharedChange> = {
   return { id: `${time}-0`, list: 'l', how: 'add', entries: entries.split(' '), query: {}, ...more };
 }
 
-function open(context: TestContext) {
-  const folder = temporaryFolder(context);
+function open() {
+  const folder = temporaryFolder();
   const host = { applied: [] as string[], refusal: '' };
   const shared = new SharedChanges(new ChangeLog(folder), {
     has: () => false,
@@ -27,16 +27,16 @@ function open(context: TestContext) {
   return { folder, host, shared, receive, ids: () => shared.log.current().map(({ id }) => id) };
 }
 
-test('a change that arrives twice is applied once', async (context) => {
-  const { host, receive } = open(context);
+test('a change that arrives twice is applied once', async () => {
+  const { host, receive } = open();
   assert.deepEqual(await receive(changeAt(1, 'a')), ['applied']);
   for (const isLate of [false, true]) assert.deepEqual(await receive(changeAt(1, 'a'), isLate), []);
   await receive(changeAt(2, 'b'));
   assert.deepEqual(host.applied, ['add a', 'add b']);
 });
 
-test('a refused change is tried again for its own command, but never late', async (context) => {
-  const { host, shared, receive, ids } = open(context);
+test('a refused change is tried again for its own command, but never late', async () => {
+  const { host, shared, receive, ids } = open();
   host.refusal = 'lock-out';
   assert.deepEqual(await receive(changeAt(1, 'a'), true), []);
   host.refusal = '';
@@ -46,8 +46,8 @@ test('a refused change is tried again for its own command, but never late', asyn
   assert.deepEqual([host.applied, shared.warnings(), ids()], [['add a'], [], ['1-0']]);
 });
 
-test('an expired or replaced change is not applied, and is an error unless it is late', async (context) => {
-  const { host, receive } = open(context);
+test('an expired or replaced change is not applied, and is an error unless it is late', async () => {
+  const { host, receive } = open();
   await receive(changeAt(5, 'a', { how: 'delete' }));
   for (const change of [changeAt(4, 'a'), changeAt(6, 'b', { expiresAt: 1 })]) {
     await assert.rejects(receive(change), /compare the clocks/);
@@ -56,8 +56,8 @@ test('an expired or replaced change is not applied, and is an error unless it is
   assert.deepEqual(host.applied, ['delete a']);
 });
 
-test('after an older change, the newer ones are repeated, except those that were refused', async (context) => {
-  const { host, receive, ids } = open(context);
+test('after an older change, the newer ones are repeated, except those that were refused', async () => {
+  const { host, receive, ids } = open();
   await receive(changeAt(1, 'a'));
   await receive(changeAt(3, 'c'));
   host.refusal = 'lock-out';
@@ -68,10 +68,10 @@ test('after an older change, the newer ones are repeated, except those that were
   assert.deepEqual(ids(), ['1-0', '2-0', '3-0', '4-0']);
 });
 
-test('the log keeps a change until a later one of its list makes it pointless', (context) => {
+test('the log keeps a change until a later one of its list makes it pointless', () => {
   const soon = { expiresAt: Date.now() + 3_600_000 };
   const isKept = (earlier: SharedChange, later: SharedChange): boolean => {
-    const log = new ChangeLog(temporaryFolder(context));
+    const log = new ChangeLog(temporaryFolder());
     for (const change of [earlier, later]) log.add(change, NO_BODY);
     return log.current().includes(earlier);
   };
@@ -89,8 +89,8 @@ test('the log keeps a change until a later one of its list makes it pointless', 
     assert.equal(isKept(earlier, later), expected, JSON.stringify([earlier, later]));
 });
 
-test('a log without changes has no file, and a deleted file is written again', async (context) => {
-  const { folder, shared, receive } = open(context);
+test('a log without changes has no file, and a deleted file is written again', async () => {
+  const { folder, shared, receive } = open();
   await shared.log.save();
   assert.deepEqual(readdirSync(folder), []);
   await receive(changeAt(1, 'a'));
@@ -99,8 +99,8 @@ test('a log without changes has no file, and a deleted file is written again', a
   assert.deepEqual(new ChangeLog(folder).current(), [changeAt(1, 'a')]);
 });
 
-test('a deletion with an end makes an earlier change pointless, and an import counts beyond its end', (context) => {
-  const log = new ChangeLog(temporaryFolder(context));
+test('a deletion with an end makes an earlier change pointless, and an import counts beyond its end', () => {
+  const log = new ChangeLog(temporaryFolder());
   const deletion = changeAt(2, 'a', { how: 'delete', expiresAt: 1 });
   const imported: SharedChange = { id: '3-0', list: 'other', how: 'import', query: {}, expiresAt: 1 };
   for (const change of [changeAt(1, 'a'), deletion, imported, changeAt(4, 'b', { expiresAt: 1 })])
@@ -108,8 +108,8 @@ test('a deletion with an end makes an earlier change pointless, and an import co
   assert.deepEqual([log.current(), log.current('other')], [[deletion, imported], [imported]]);
 });
 
-test('the refusal of a change is forgotten with that change, and no other is', (context) => {
-  const log = new ChangeLog(temporaryFolder(context));
+test('the refusal of a change is forgotten with that change, and no other is', () => {
+  const log = new ChangeLog(temporaryFolder());
   for (const change of [changeAt(1, 'a'), changeAt(2, 'b')]) {
     log.add(change, NO_BODY);
     log.state.refusals.set(change.id, 'lock-out');
@@ -118,15 +118,15 @@ test('the refusal of a change is forgotten with that change, and no other is', (
   assert.deepEqual([...log.state.refusals.keys()], ['2-0']);
 });
 
-test('a stored change without a time is skipped', (context) => {
-  const folder = temporaryFolder(context);
+test('a stored change without a time is skipped', () => {
+  const folder = temporaryFolder();
   const changes = [changeAt(1, 'a', { id: 'damaged' }), changeAt(2, 'b')];
   writeFileSync(join(folder, 'changes.json'), JSON.stringify({ changes }));
   assert.deepEqual(new ChangeLog(folder).current(), changes.slice(1));
 });
 
-test('the log and the body of an import are not written again without need', async (context) => {
-  const folder = temporaryFolder(context);
+test('the log and the body of an import are not written again without need', async () => {
+  const folder = temporaryFolder();
   const log = new ChangeLog(folder);
   const inodes = (): number[] => readdirSync(folder).map((name) => statSync(join(folder, name)).ino);
   log.add({ id: '1-0', list: 'l', how: 'import', query: {} }, Buffer.from('a'));
@@ -141,7 +141,7 @@ test('the log and the body of an import are not written again without need', asy
 
 test('only a late change gets the time that is left, and only if it has an end', async (context) => {
   const seconds: unknown[] = [];
-  const shared = new SharedChanges(new ChangeLog(temporaryFolder(context)), {
+  const shared = new SharedChanges(new ChangeLog(temporaryFolder()), {
     has: () => false,
     apply: async ({ query }) => {
       seconds.push(query.seconds);
@@ -156,8 +156,8 @@ test('only a late change gets the time that is left, and only if it has an end',
   assert.deepEqual(seconds, [60, 10, undefined]);
 });
 
-test('only an import has a body, which the next agent has too, until a later import replaces it', async (context) => {
-  const folder = temporaryFolder(context);
+test('only an import has a body, which the next agent has too, until a later import replaces it', async () => {
+  const folder = temporaryFolder();
   const log = new ChangeLog(folder);
   const importAt = (time: number): SharedChange => ({ id: `${time}-0`, list: 'l', how: 'import', query: {} });
   for (const change of [importAt(1), importAt(2), changeAt(3, 'a')]) {
@@ -174,7 +174,7 @@ test('only an import has a body, which the next agent has too, until a later imp
 });
 
 test("a command's change follows those of a clock that is ahead, and is stored at once", async (context) => {
-  const { folder, shared, receive } = open(context);
+  const { folder, shared, receive } = open();
   context.mock.method(Date, 'now', () => 1_000);
   await receive(changeAt(1, 'a', { id: '00000000005000-0' }));
   assert.equal(new ChangeLog(folder).current().length, 1);

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { entriesOf } from './host.test-support.ts';
 import { StoredLists } from './stored-lists.ts';
 
 const LIST = { entries: entriesOf('20.0.0.1'), scope: {} };
 
-async function open(context: TestContext) {
-  const stored = await StoredLists.open(temporaryFolder(context));
+async function open() {
+  const stored = await StoredLists.open(temporaryFolder());
   await stored.put('a', LIST);
   const path = (name: string): string => join(stored.folder, name);
   /** Makes writes to a file fail, also for root. Returns a function that ends that. */
@@ -21,8 +21,8 @@ async function open(context: TestContext) {
   return { stored, path, obstruct };
 }
 
-test('the firewall hears only of sets, and prepares only for one with entries', async (context) => {
-  const { stored } = await open(context);
+test('the firewall hears only of sets, and prepares only for one with entries', async () => {
+  const { stored } = await open();
   const events: string[] = [];
   stored.onSetPrepare.add(async (name) => void events.push(`prepare ${name}`));
   stored.onSetChanged.add(() => void events.push('changed'));
@@ -32,8 +32,8 @@ test('the firewall hears only of sets, and prepares only for one with entries', 
   assert.deepEqual(events, ['prepare office', 'changed', 'changed']);
 });
 
-test('a list is unsaved until it is written, and its file does not count as changed meanwhile', async (context) => {
-  const { stored, obstruct } = await open(context);
+test('a list is unsaved until it is written, and its file does not count as changed meanwhile', async () => {
+  const { stored, obstruct } = await open();
   const free = obstruct('a.list');
   await stored.put('a', LIST);
   assert.deepEqual([[...stored.unsaved.keys()], stored.changedFiles()], [['a'], []]);
@@ -42,8 +42,8 @@ test('a list is unsaved until it is written, and its file does not count as chan
   assert.equal(stored.unsaved.size, 0);
 });
 
-test('confirming a change removes the former version, and leaves the file of the list as it is', async (context) => {
-  const { stored, path } = await open(context);
+test('confirming a change removes the former version, and leaves the file of the list as it is', async () => {
+  const { stored, path } = await open();
   const { ino } = statSync(path('a.list'));
   await stored.keep('a', 60);
   await stored.dropFormer('a');
@@ -53,8 +53,8 @@ test('confirming a change removes the former version, and leaves the file of the
   );
 });
 
-test('a new former version stays, although the one before it could not be removed', async (context) => {
-  const { stored, path, obstruct } = await open(context);
+test('a new former version stays, although the one before it could not be removed', async () => {
+  const { stored, path, obstruct } = await open();
   await stored.keep('a', 60);
   const free = obstruct('a.former');
   await stored.dropFormer('a');

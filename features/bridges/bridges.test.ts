@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { release, tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { release } from 'node:os';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Listeners, monotonicClock, type TaskOptions } from '../../base/core/index.ts';
 import { mockOf, sketchOf } from '../../base/core/sketch.test-support.ts';
 import { mockConnections } from '../../base/kernel/connections.test-support.ts';
@@ -25,7 +24,7 @@ type Sources = ConstructorParameters<typeof Bridges>[0];
 class World extends HostLinks {
   readonly steps: string[] = [];
   readonly config = {
-    stateDir: mkdtempSync(join(tmpdir(), 'weir-bridges-')),
+    stateDir: temporaryFolder(),
     bridges: 'manual' as Sources['config']['bridges'],
     bpffs: '',
   };
@@ -47,7 +46,6 @@ class World extends HostLinks {
   constructor(context: TestContext) {
     super();
     const { mock } = context;
-    context.after(() => rmSync(this.config.stateDir, { recursive: true }));
     mock.method(libc(), 'bind', () => 0);
     mock.method(Netlink, 'open', () => Object.assign(this.netlink, { close: () => {} }));
     mock.method(monotonicClock, 'now', () => 10_000);

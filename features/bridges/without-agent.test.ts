@@ -14,7 +14,7 @@ import { liftGate, listPorts, listWaiting, unpinPorts } from './without-agent.ts
 
 function openHost(context: TestContext) {
   const [host, close] = [new HostLinks(), context.mock.fn()];
-  const bpffs = temporaryFolder(context);
+  const bpffs = temporaryFolder();
   context.mock.method(Netlink, 'open', () => Object.assign(host.netlink, { close }));
   for (const index of [3, 4]) host.addPort(index);
   const pin = (folder: string, ...names: string[]): string => {

@@ -1,17 +1,8 @@
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  readlinkSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
@@ -23,7 +14,7 @@ const PLUGIN_BUILD = readFileSync(new URL('../../../scripts/plugin-build', impor
 
 /** Returns a timer whose command renames its file to `done`, which also ends it. */
 function timerIn(context: TestContext, outlivesAgent = true) {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-timer-'));
+  const folder = temporaryFolder();
   const [file, done] = [join(folder, 'deadline'), join(folder, 'done')];
   const timer = new DeadlineTimer(file, ['mv', file, done], outlivesAgent);
   context.after(() => {
@@ -118,8 +109,8 @@ test('the timer runs its command when the agent has ended and the deadline has p
  * Runs an agent whose timer gets the results of its waits for a heartbeat from a list, so that no test waits for them: 0 is a
  * heartbeat, and 124 is silence. After the list, the timer waits for a real heartbeat, and then the agent exits.
  */
-async function agentEnd(context: TestContext, deadline: number, results: number[]) {
-  const folder = temporaryFolder(context);
+async function agentEnd(deadline: number, results: number[]) {
+  const folder = temporaryFolder();
   writeFileSync(join(folder, 'results'), results.map((code) => `${code}\n`).join(''));
   const timeout = `#!/bin/sh
     until [ -e deadline ]; do sleep 0.01; done
@@ -144,17 +135,17 @@ async function agentEnd(context: TestContext, deadline: number, results: number[
   return signal ?? exitCode;
 }
 
-test('an agent without a heartbeat is killed at the deadline, and the command runs', async (context) => {
-  assert.equal(await agentEnd(context, 1_000, [0, 124, 143, 124]), 'SIGKILL');
+test('an agent without a heartbeat is killed at the deadline, and the command runs', async () => {
+  assert.equal(await agentEnd(1_000, [0, 124, 143, 124]), 'SIGKILL');
 });
 
-test('a slow agent lives on after the deadline, and a frozen one before it', async (context) => {
-  const slow = agentEnd(context, 1_000, [124, 124, 0, 124, 124]);
-  assert.deepEqual(await Promise.all([slow, agentEnd(context, FAR, [124, 124, 124, 124])]), [0, 0]);
+test('a slow agent lives on after the deadline, and a frozen one before it', async () => {
+  const slow = agentEnd(1_000, [124, 124, 0, 124, 124]);
+  assert.deepEqual(await Promise.all([slow, agentEnd(FAR, [124, 124, 124, 124])]), [0, 0]);
 });
 
-test('the plugin has all commands that its timer needs to kill a frozen agent', (context) => {
-  const folder = temporaryFolder(context);
+test('the plugin has all commands that its timer needs to kill a frozen agent', () => {
+  const folder = temporaryFolder();
   const standIns: Record<string, string> = {
     timeout: 'until [ -e deadline ]; do sleep 0.01; done; shift; "$@" </dev/null; exit 143',
     logger: 'echo logged >&2',

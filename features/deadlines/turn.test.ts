@@ -6,8 +6,8 @@ import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { DeadlineTimer } from './timer.ts';
 import { takeTurn, TIMER_FILE } from './turn.ts';
 
-test('once there has been a timer, a second process waits for its turn, or is refused', async (context) => {
-  const folder = temporaryFolder(context);
+test('once there has been a timer, a second process waits for its turn, or is refused', async () => {
+  const folder = temporaryFolder();
   assert.equal(await takeTurn(folder, assert.fail), undefined);
   assert.deepEqual(readdirSync(folder), []);
   const timer = new DeadlineTimer(join(folder, TIMER_FILE), ['true']);

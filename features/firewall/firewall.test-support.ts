@@ -92,7 +92,7 @@ export class Host {
 
   constructor(context: TestContext) {
     context.after(() => this.supervisor.stop());
-    this.stateDir = temporaryFolder(context);
+    this.stateDir = temporaryFolder();
   }
 
   /** Returns a firewall that is still restoring. */

@@ -1,10 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { monotonicClock, silentLog } from '../../base/core/index.ts';
-import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
+import { temporaryStore } from '../../base/kvstore/embedded/files.test-support.ts';
+import { type Store } from '../../base/kvstore/index.ts';
 import { requireJoinable, shareRanges } from './feature.ts';
 import { parseRange } from './range.ts';
 import { type OtherHosts, Reports } from './reports.ts';
@@ -13,13 +11,6 @@ import { FloatingTable, rangeKey } from './table.ts';
 
 const LAN = { key: rangeKey('lan'), value: parseRange('lan', { addresses: '192.0.2.240-243' }) };
 const NO_HOSTS: OtherHosts = { names: () => [], isLive: () => false, addresses: () => [] };
-
-async function newStore(context: TestContext): Promise<Store> {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-floating-'));
-  const store = await openEmbeddedStore({ file: join(folder, 'store.json'), log: silentLog });
-  context.after(() => store.close().then(() => rmSync(folder, { recursive: true })));
-  return store;
-}
 
 async function open(
   local: Store,
@@ -42,12 +33,9 @@ async function open(
   return { table, assign };
 }
 
-test('hosts that reserve at once get one address for each service, and none twice', async (context) => {
-  const shared = await newStore(context);
-  const [one, two] = [
-    await open(await newStore(context), shared),
-    await open(await newStore(context), shared),
-  ];
+test('hosts that reserve at once get one address for each service, and none twice', async () => {
+  const shared = await temporaryStore();
+  const [one, two] = [await open(await temporaryStore(), shared), await open(await temporaryStore(), shared)];
   await one.table.change(() => [LAN]);
   const [a, b, c, d] = await Promise.all([
     one.assign('web'),
@@ -59,8 +47,8 @@ test('hosts that reserve at once get one address for each service, and none twic
   assert.deepEqual(new Set([a, c, d]), new Set(['192.0.2.240', '192.0.2.241', '192.0.2.242']));
 });
 
-test('a range skips an address that a service has named, and is full after its last one', async (context) => {
-  const { table, assign } = await open(await newStore(context));
+test('a range skips an address that a service has named, and is full after its last one', async () => {
+  const { table, assign } = await open(await temporaryStore());
   await table.change(() => [LAN]);
   await assign('dns', '192.0.2.240');
   assert.deepEqual(
@@ -70,13 +58,13 @@ test('a range skips an address that a service has named, and is full after its l
   await assert.rejects(assign('d'), { code: 'FLOATING_FULL' });
 });
 
-test('a host gives entries back to a store that has lost them, but not those that were deleted', async (context) => {
-  const [local, shared, empty] = [await newStore(context), await newStore(context), await newStore(context)];
+test('a host gives entries back to a store that has lost them, but not those that were deleted', async () => {
+  const [local, shared, empty] = [await temporaryStore(), await temporaryStore(), await temporaryStore()];
   const { table, assign } = await open(local, shared);
   await table.change(() => [LAN]);
   await assign('web');
   await (await open(local, empty)).table.compare();
-  const other = await open(await newStore(context), empty);
+  const other = await open(await temporaryStore(), empty);
   await other.table.compare();
   assert.deepEqual([...other.table.reservations], [['192.0.2.240', { network: 'shop', service: 'web' }]]);
   await other.table.change(() => [{ key: LAN.key }]);
@@ -85,9 +73,9 @@ test('a host gives entries back to a store that has lost them, but not those tha
   assert.deepEqual(returned.table.ranges, []);
 });
 
-test('a joining host brings a range that the cluster has deleted, and is refused for an address of another service', async (context) => {
-  const [local, shared] = [await newStore(context), await newStore(context)];
-  const [single, member] = [await open(local), await open(await newStore(context), shared)];
+test('a joining host brings a range that the cluster has deleted, and is refused for an address of another service', async () => {
+  const [local, shared] = [await temporaryStore(), await temporaryStore()];
+  const [single, member] = [await open(local), await open(await temporaryStore(), shared)];
   await single.table.change(() => [LAN]);
   await member.table.change(() => [{ key: LAN.key }]);
   await requireJoinable(local, shared);

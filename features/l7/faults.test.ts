@@ -16,7 +16,7 @@ function kafkaProxy(folder: string, hasFailed: boolean): UsedProxy {
 }
 
 test('a proxy is neither blamed nor killed if the kernel cannot list the listeners', (context) => {
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   idleProcess(context, folder);
   const proxies = [kafkaProxy(folder, false)];
   const datapath = sketchOf<SlotDatapath>({ object: { maps: { slot: { get: () => SLOTS.kafka.first } } } });
@@ -30,7 +30,7 @@ test('a proxy is neither blamed nor killed if the kernel cannot list the listene
 });
 
 test("after a failed update, the listeners of the other proxy do not count as a proxy's own", (context) => {
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   const { record } = idleProcess(context, folder);
   const withListener = (slot: number) =>
     withoutListeners(redirect, [kafkaProxy(folder, true)], () => new Set([FIRST_PORT + slot]));

@@ -220,7 +220,7 @@ test('the audit log has each use of a secret by the time the agent stops, and th
 });
 
 test('a clean-up ends all proxies, and a start without upstream-proxy the connector with its credentials', async (context) => {
-  const runDir = temporaryFolder(context);
+  const runDir = temporaryFolder();
   const connector = join(runDir, 'proxy/connector');
   mkdirSync(join(runDir, 'proxy'));
   const unused = idleProcess(context, connector);
@@ -238,7 +238,7 @@ test('only HAProxy checks requests to localhost, and the end of a session closes
   const { mock } = context.mock.method(LoopbackProxy.prototype, 'endStreams', () => {});
   const onRequest = new Listeners<[RequestRecord]>();
   for (const name of ['haproxy', 'envoy']) {
-    const inputs = { config: { runDir: temporaryFolder(context) }, proxyCheck: { engine: { name } } };
+    const inputs = { config: { runDir: temporaryFolder() }, proxyCheck: { engine: { name } } };
     await loopbackProxySubsystem.open({ ...inputs, requests: { onRequest } } as never);
   }
   const ending = recordOf(GET, { endsStreams: true });

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { type RequestRecord, SLOTS } from './engine.ts';
@@ -17,7 +17,7 @@ const SLOT = SLOTS.http.first;
 
 /** Stands in for HAProxy. `headers` has the first bytes of each connection to it, and `callBack` connects as it would. */
 async function openProxy(context: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-l7-'));
+  const folder = temporaryFolder();
   const [headers, allowed, sockets] = [[] as Buffer[], [] as Socket[], [] as Socket[]];
   const kept = (socket: Socket): Socket => (sockets.push(socket), socket.on('error', () => {}));
   mkdirSync(workFolder(folder));
@@ -31,7 +31,6 @@ async function openProxy(context: TestContext) {
     for (const socket of [...sockets, ...allowed]) socket.destroy();
     proxy.close();
     haproxy.close();
-    rmSync(folder, { recursive: true });
   });
   const open = (address: string, from: number, port = 80): Socket =>
     kept(

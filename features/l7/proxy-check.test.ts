@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { parsePolicy, type Rule } from '../../policy/index.ts';
 import { ProxyCheck } from './proxy-check.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-envoy-'));
+const folder = temporaryFolder();
 chmodSync(folder, 0o755);
-after(() => rmSync(folder, { recursive: true }));
 
 /** Returns the check for a program that only prints a version. */
 function withEnvoy(version: string, mode = 0o755): ProxyCheck {

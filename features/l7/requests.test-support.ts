@@ -149,7 +149,7 @@ export class RequestsRig {
   constructor(context: TestContext) {
     this.#context = context;
     [this.http, this.kafka] = [new MemoryEngine(context), new MemoryEngine(context)];
-    this.folder = temporaryFolder(context);
+    this.folder = temporaryFolder();
     this.advance = stoppedClock(context);
   }
 

@@ -100,7 +100,7 @@ for (const [host, inputs, isRemoved] of [
 ] as const)
   test(`a host that ${host} ${isRemoved ? 'loses' : 'keeps'} the device and the key of the mesh`, async (context) => {
     context.mock.method(Mesh, 'restore', async () => ({}));
-    const stateDir = temporaryFolder(context);
+    const stateDir = temporaryFolder();
     const deleted: number[] = [];
     const netlink = {
       link: () => ({ index: 7 }),

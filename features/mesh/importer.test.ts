@@ -1,12 +1,10 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { readdirSync } from 'node:fs';
+import { test } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
-import { monotonicClock, silentLog } from '../../base/core/index.ts';
+import { monotonicClock } from '../../base/core/index.ts';
 import { meshIdentity } from '../../base/identity/index.ts';
-import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
+import { temporaryStore } from '../../base/kvstore/embedded/files.test-support.ts';
 import { PeerIdentities } from './importer.ts';
 import { Importer, type ImporterOptions } from './importer.ts';
 import { added, addressOf, HOST_RECORD, removed, US } from './peer.test-support.ts';
@@ -68,16 +66,6 @@ class Host {
   followNames(): Promise<void> {
     return this.importer.updateWhere(() => true);
   }
-}
-
-async function openStore(context: TestContext): Promise<Store> {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-mesh-'));
-  const store = await openEmbeddedStore({ file: join(folder, 'store'), log: silentLog });
-  context.after(async () => {
-    await store.close();
-    rmSync(folder, { recursive: true });
-  });
-  return store;
 }
 
 const FIRST = meshIdentity(US.index, 256);
@@ -199,8 +187,8 @@ for (const [what, count, labels, reason] of [
     assert.ok(records.containers.has(addressOf(count - 1)));
   });
 
-test('after a restart, the local copy gives each container its former identity', async (context) => {
-  const [store, host] = [await openStore(context), new Host()];
+test('after a restart, the local copy gives each container its former identity', async () => {
+  const [store, host] = [await temporaryStore(), new Host()];
   host.names.add('db');
   // the store has another order, in which the first container would get the announced number
   await host.apply(['host/one', HOST_RECORD], added(3), added(1, { name: 'db' }), added(2));
@@ -209,7 +197,7 @@ test('after a restart, the local copy gives each container its former identity',
   await host.records.keepCopy(store);
   const next = new Host(new Map(host.remotes));
   next.names.add('db');
-  await next.records.restore(store, temporaryFolder(context));
+  await next.records.restore(store, temporaryFolder());
   assert.deepEqual(
     [next.remotes, next.imported, next.records.hosts],
     [host.remotes, host.imported, host.records.hosts],
@@ -217,14 +205,14 @@ test('after a restart, the local copy gives each container its former identity',
 
   const again = { ...US, secret: 'other' };
   const records = new PeerRecords(again);
-  await records.restore(store, temporaryFolder(context));
+  await records.restore(store, temporaryFolder());
   assert.equal(records.containers.size, 0);
   await deleteOtherCopies(store, [again]);
   assert.deepEqual(await store.list('cluster/mesh/'), []);
 });
 
-test('a process that is killed before it updates the copy leaves all records to the next one', async (context) => {
-  const [store, journals] = [await openStore(context), temporaryFolder(context)];
+test('a process that is killed before it updates the copy leaves all records to the next one', async () => {
+  const [store, journals] = [await temporaryStore(), temporaryFolder()];
   const restart = async (): Promise<PeerRecords> => {
     const records = new PeerRecords(US);
     await records.restore(store, journals);
@@ -245,7 +233,7 @@ test('a process that is killed before it updates the copy leaves all records to 
 });
 
 test('the copy of hundreds of records takes several writes, and a failed one is repeated', async (context) => {
-  const [store, records] = [await openStore(context), new PeerRecords(US)];
+  const [store, records] = [await temporaryStore(), new PeerRecords(US)];
   records.apply(Array.from({ length: 600 }, (_, number) => added(number)));
   const apply = context.mock.method(store, 'apply');
   apply.mock.mockImplementationOnce(() => Promise.reject(new Error('the disk is full')), 1);
@@ -259,7 +247,7 @@ test('the copy of hundreds of records takes several writes, and a failed one is 
 });
 
 test('the copy follows changes during a write, and a failing store accumulates nothing', async (context) => {
-  const [store, records] = [await openStore(context), new PeerRecords(US)];
+  const [store, records] = [await temporaryStore(), new PeerRecords(US)];
   records.apply([added(1), added(2)]);
   const written = records.keepCopy(store);
   records.apply([removed(1)]);

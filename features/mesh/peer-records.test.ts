@@ -1,9 +1,7 @@
 /** What the records of another cluster report, and what their local copy holds. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import type { Store } from '../../base/kvstore/index.ts';
 import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 import { deleteOtherCopies, PeerRecords } from './peer-records.ts';
@@ -13,8 +11,7 @@ import type { Change } from './records.ts';
 const ASIA = { ...US, name: 'asia' };
 
 function openCopies(context: TestContext) {
-  const [store, journals] = [memoryStore(), mkdtempSync(join(tmpdir(), 'weir-journals-'))];
-  context.after(() => rmSync(journals, { recursive: true }));
+  const [store, journals] = [memoryStore(), temporaryFolder()];
   const apply = context.mock.fn<Store['apply']>(async (operations) => {
     for (const each of operations)
       await ('put' in each ? store.put(each.put, each.value) : store.delete(each.delete));

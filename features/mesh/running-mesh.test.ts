@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { type AddressInfo, Server } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Listeners, silentLog, type TaskOptions } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { until } from '../../base/core/wait.test-support.ts';
@@ -93,11 +92,7 @@ class Host {
 
 /** Starts a mesh that listens on a free port of the loopback interface, and dials nobody. */
 async function startMesh(context: TestContext) {
-  const [kernel, host, folder] = [
-    new FakeKernel(context),
-    new Host(),
-    mkdtempSync(join(tmpdir(), 'weir-mesh-')),
-  ];
+  const [kernel, host, folder] = [new FakeKernel(context), new Host(), temporaryFolder()];
   const store = await openEmbeddedStore({ file: join(folder, 'store'), log: silentLog });
   const listen = Reflect.get(Server.prototype, 'listen') as (port: number, address: string) => Server;
   const listening = context.mock.method(Server.prototype, 'listen', function (this: Server) {
@@ -113,7 +108,6 @@ async function startMesh(context: TestContext) {
   context.after(async () => {
     await agent.mesh.close();
     await store.close();
-    rmSync(folder, { recursive: true });
   });
   agent.mesh.serve();
   await host.runTasks();

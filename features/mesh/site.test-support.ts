@@ -1,12 +1,10 @@
 /** A cluster with the real commands, store and listener, on a port of the loopback interface. */
-import { mkdtempSync, rmSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { silentLog } from '../../base/core/index.ts';
+import { temporaryStore } from '../../base/kvstore/embedded/files.test-support.ts';
 import { MeshSettings } from '../../cluster/index.ts';
-import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
+import { type Store } from '../../base/kvstore/index.ts';
 import { questionsTo } from '../../cluster/questions.test-support.ts';
 import type { HostAnswer, HostQuery } from './admission.ts';
 import { type CommandsOptions, MeshCommands } from './commands.ts';
@@ -28,19 +26,9 @@ export interface Site {
   token(): Promise<string>;
 }
 
-async function openStore(context: TestContext): Promise<Store> {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-mesh-'));
-  const store = await openEmbeddedStore({ file: join(folder, 'store'), log: silentLog });
-  context.after(async () => {
-    await store.close();
-    rmSync(folder, { recursive: true });
-  });
-  return store;
-}
-
 /** Without a name, the cluster has not run `init`. */
 export async function startSite(context: TestContext, name?: string, cidr = ''): Promise<Site> {
-  const store = await openStore(context);
+  const store = await temporaryStore();
   const settings = new MeshSettings({ shared: store, local: store });
   settings.open();
   const others: Site['others'] = new Map();

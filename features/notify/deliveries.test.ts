@@ -7,7 +7,7 @@ import { startReceiver } from './receiver.test-support.ts';
 
 test('an entry gives one message with its ID, and with the credentials of the URL', async (context) => {
   const { url, requests } = await startReceiver(context);
-  const { add, pass, queue } = openHost(context, `ntfy ${url.replace('//', '//:tk_1@')}`);
+  const { add, pass, queue } = openHost(`ntfy ${url.replace('//', '//:tk_1@')}`);
   add('shop/web -> api.example:443/tcp');
   await pass(0);
   await pass(60);
@@ -22,7 +22,7 @@ test('an entry gives one message with its ID, and with the credentials of the UR
 
 test('a digest is not sent when all of it was withdrawn', async (context) => {
   const { url, requests } = await startReceiver(context);
-  const { add, pass, queue } = openHost(context, `ntfy ${url}`, 60_000);
+  const { add, pass, queue } = openHost(`ntfy ${url}`, 60_000);
   add('shop/web -> api.example:443/tcp');
   await pass(0);
   queue.withdraw('a1');
@@ -33,7 +33,7 @@ test('a digest is not sent when all of it was withdrawn', async (context) => {
 
 test('a flood gives one bounded digest after the pause, which keeps the status', async (context) => {
   const { url, requests } = await startReceiver(context);
-  const { add, pass } = openHost(context, `json ${url}`);
+  const { add, pass } = openHost(`json ${url}`);
   add('first');
   await pass(0);
   add('docker has a failure', 'status');
@@ -49,7 +49,7 @@ test('a flood gives one bounded digest after the pause, which keeps the status',
 for (const format of ['slack', 'discord'])
   test(`names stay text in a message for ${format}, and long ones fit`, async (context) => {
     const { url, requests } = await startReceiver(context);
-    const { add, pass } = openHost(context, `${format} ${url}`);
+    const { add, pass } = openHost(`${format} ${url}`);
     for (let count = 0; count < 20; count++)
       add(`\`\`\` @everyone <!channel> <@1>\nStatus: ${'x'.repeat(5000)}`);
     await pass(0);
@@ -64,7 +64,7 @@ for (const format of ['slack', 'discord'])
 
 test('a receiver that fails gets its notifications later, and nothing shows its URL', async (context) => {
   const receiver = await startReceiver(context);
-  const { add, pass, deliveries, logged } = openHost(context, `ntfy ${receiver.url}`);
+  const { add, pass, deliveries, logged } = openHost(`ntfy ${receiver.url}`);
   receiver.respond = (response) => response.writeHead(429, { 'retry-after': '100' }).end(receiver.url);
   add('one');
   await pass(0);
@@ -87,7 +87,7 @@ test('a receiver that fails gets its notifications later, and nothing shows its 
 test('a receiver that hangs delays neither another one nor the end of the agent', async (context) => {
   const [slow, fast] = [await startReceiver(context), await startReceiver(context)];
   slow.respond = () => {};
-  const { add, pass, deliveries, queue } = openHost(context, `ntfy ${slow.url}\nntfy ${fast.url}`);
+  const { add, pass, deliveries, queue } = openHost(`ntfy ${slow.url}\nntfy ${fast.url}`);
   for (const count of [1, 2]) {
     add('entry');
     await eventually(() => {
@@ -102,7 +102,7 @@ test('a receiver that hangs delays neither another one nor the end of the agent'
 test('a redirect is not followed, and a corrected file of webhooks gets what was missed', async (context) => {
   const [wrong, right] = [await startReceiver(context), await startReceiver(context)];
   wrong.respond = (response) => response.writeHead(307, { location: right.url }).end();
-  const { add, pass, file, deliveries } = openHost(context, `ntfy ${wrong.url}`);
+  const { add, pass, file, deliveries } = openHost(`ntfy ${wrong.url}`);
   add('kept');
   await pass(0);
   rmSync(file);
@@ -113,16 +113,16 @@ test('a redirect is not followed, and a corrected file of webhooks gets what was
   assert.match(right.requests[0]!.body, /kept/);
 });
 
-test('a file of webhooks may have a BOM, CRLF, UTF-16, comments and repeated lines', (context) => {
+test('a file of webhooks may have a BOM, CRLF, UTF-16, comments and repeated lines', () => {
   const text = '\uFEFF# ours\r\nSlack http://127.0.0.1/a # team\r\nslack http://127.0.0.1/a\r\n';
   for (const content of [text, Buffer.from(text, 'utf16le'), Buffer.from(text, 'utf16le').swap16()])
-    assert.deepEqual(openHost(context, content).deliveries.status(), {
+    assert.deepEqual(openHost(content).deliveries.status(), {
       state: 'ok',
       message: 'sends to slack (line 2)',
     });
 });
 
-test('a wrong or public file of webhooks is a warning that does not quote it', (context) => {
+test('a wrong or public file of webhooks is a warning that does not quote it', () => {
   const line = 'json http://127.0.0.1/hush';
   for (const content of [
     '',
@@ -134,18 +134,18 @@ test('a wrong or public file of webhooks is a warning that does not quote it', (
     `${line} hush`,
     line.padEnd(20_000),
   ]) {
-    const { state, message } = openHost(context, content).deliveries.status();
+    const { state, message } = openHost(content).deliveries.status();
     assert.equal(state, 'warning');
     assert.doesNotMatch(message, /hush/);
   }
-  const { file, deliveries } = openHost(context, line);
+  const { file, deliveries } = openHost(line);
   chmodSync(file, 0o644);
   assert.match(deliveries.status().message, /chmod 600/);
 });
 
 test('the queue is saved after a delivery and when it gets shorter, and not while it waits', async (context) => {
   const receiver = await startReceiver(context);
-  const { add, pass, changes } = openHost(context, `json ${receiver.url}`);
+  const { add, pass, changes } = openHost(`json ${receiver.url}`);
   add('first');
   for (const seconds of [0, 1, 1]) await pass(seconds);
   add('second');
@@ -155,7 +155,7 @@ test('the queue is saved after a delivery and when it gets shorter, and not whil
 
 test('a test ends the pause of a webhook only if that accepts it', async (context) => {
   const receiver = await startReceiver(context);
-  const { add, pass, deliveries, queue } = openHost(context, `json ${receiver.url}`);
+  const { add, pass, deliveries, queue } = openHost(`json ${receiver.url}`);
   receiver.respond = (response) => response.writeHead(500).end();
   add('kept');
   await pass(0);
@@ -170,7 +170,7 @@ test('a test ends the pause of a webhook only if that accepts it', async (contex
 
 test('a notification that waits for its turn is no problem, nor is a message that the end of the agent aborts', async (context) => {
   const receiver = await startReceiver(context);
-  const { add, deliveries, logged } = openHost(context, `json ${receiver.url}`);
+  const { add, deliveries, logged } = openHost(`json ${receiver.url}`);
   receiver.respond = () => {};
   add('kept');
   deliveries.startDue();

@@ -38,7 +38,7 @@ async function startHost(
 
 test('notifications outlast a killed agent, which does not report the same status again', async (context) => {
   const { url, requests } = await startReceiver(context);
-  const files = writeWebhooks(context, `ntfy ${url}`);
+  const files = writeWebhooks(`ntfy ${url}`);
   const checks: Checks = { docker: () => ({ state: 'failure', message: 'down' }) };
   const killed = await startHost(files, checks);
   killed.notifier.send({ kind: 'new', id: 'a1', text: 'web\n-> db' });
@@ -55,7 +55,7 @@ test('notifications outlast a killed agent, which does not report the same statu
 
 test('only an urgent entry wakes the sender, which then checks every second', async (context) => {
   const { url, requests } = await startReceiver(context);
-  const host = await startHost({ ...writeWebhooks(context, `json ${url}`), wait: 3600 });
+  const host = await startHost({ ...writeWebhooks(`json ${url}`), wait: 3600 });
   const sendDue = (): unknown => host.tasks.get('send notifications')!.run(AbortSignal.any([]), () => {});
   host.notifier.send({ kind: 'denied', id: 'a1', text: 'web -> db', isUrgent: false });
   assert.deepEqual([host.woken.includes('send notifications'), sendDue()], [false, 5000]);
@@ -73,7 +73,7 @@ test('only an urgent entry wakes the sender, which then checks every second', as
 
 test('a gap of a process is sent with its length', async (context) => {
   const { url, requests } = await startReceiver(context);
-  const host = await startHost(writeWebhooks(context, `ntfy ${url}`));
+  const host = await startHost(writeWebhooks(`ntfy ${url}`));
   for (const ms of [7_500_000, 125_000, 15_400, 200])
     host.notifier.reportGap({ process: 'agent', ms, effect: 'nothing started' });
   await host.run('send notifications');
@@ -89,7 +89,7 @@ test('a gap of a process is sent with its length', async (context) => {
 test('a damaged queue of notifications is reported, and does not stop the agent', async (context) => {
   for (const content of ['{"la', 'null', '{"positions":{},"waiting":[],"reported":{}}']) {
     const { url, requests } = await startReceiver(context);
-    const files = writeWebhooks(context, `ntfy ${url}`);
+    const files = writeWebhooks(`ntfy ${url}`);
     writeFileSync(`${files.folder}/notifications.json`, content);
     const host = await startHost(files);
     await host.run('send notifications');
@@ -127,7 +127,7 @@ test('a status that flaps is reported once, again when it gets worse, and when i
 
 test('weir notify test sends a message, and fails for a host that does not answer', async (context) => {
   const { url, requests } = await startReceiver(context);
-  const { routes } = await startHost(writeWebhooks(context, `ntfy ${url}`));
+  const { routes } = await startHost(writeWebhooks(`ntfy ${url}`));
   await using agent = await withCommands(addNotify).fakeAgent({
     'POST /v1/notify/test': await routes!.testNotify!({ query: {} } as never),
     'POST /v1/notify/test?local=true': await routes!.testNotify!({ query: { local: true } } as never),

@@ -1,5 +1,4 @@
 /** The deliveries of one host, with clocks that only a test moves. */
-import type { TestContext } from 'node:test';
 import { type Log, silentLog } from '../../base/core/index.ts';
 import { Deliveries } from './deliveries.ts';
 import { type Notification, singleLine } from './message.ts';
@@ -8,8 +7,8 @@ import { writeWebhooks } from './receiver.test-support.ts';
 
 const START = Date.parse('2026-05-04T03:02:01.000Z');
 
-export function openHost(context: TestContext, content: string | Buffer, waitMs = 0) {
-  const { folder, file } = writeWebhooks(context, content);
+export function openHost(content: string | Buffer, waitMs = 0) {
+  const { folder, file } = writeWebhooks(content);
   const logged: unknown[] = [];
   const log: Log = { ...silentLog, warn: (...line) => void logged.push(line) };
   /** For each request to save the queue, whether that was empty. */

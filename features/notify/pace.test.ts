@@ -11,7 +11,7 @@ const DAY_MS = 86_400_000;
 
 test('routine entries wait for one digest, and an urgent one follows it at once', async (context) => {
   const { url, requests } = await startReceiver(context);
-  const { add, addUrgent, pass } = openHost(context, `ntfy ${url}`, WAIT_MS);
+  const { add, addUrgent, pass } = openHost(`ntfy ${url}`, WAIT_MS);
   add('one');
   await pass(59);
   add('two');
@@ -34,7 +34,7 @@ test('routine entries wait for one digest, and an urgent one follows it at once'
 
 test('digests that have used up their budget wait, also after a restart, and urgent entries do not', async (context) => {
   const { url, requests } = await startReceiver(context);
-  const { add, addUrgent, pass, restart } = openHost(context, `ntfy ${url}`, WAIT_MS);
+  const { add, addUrgent, pass, restart } = openHost(`ntfy ${url}`, WAIT_MS);
   for (let count = 0; count < 8; count++) {
     if (count === 7) await restart();
     add('routine');
@@ -48,7 +48,7 @@ test('digests that have used up their budget wait, also after a restart, and urg
 
 test('a flood of urgent entries is slowed down, which the status says, and the next still arrives', async (context) => {
   const { url, requests } = await startReceiver(context);
-  const { addUrgent, pass, deliveries } = openHost(context, `ntfy ${url}`, DAY_MS);
+  const { addUrgent, pass, deliveries } = openHost(`ntfy ${url}`, DAY_MS);
   for (let count = 0; count < 35; count++) {
     addUrgent(`scan${count}`);
     await pass(3);
@@ -85,7 +85,7 @@ test('a clock that is set back stops neither the refill of a budget nor a digest
   const budget = new Budget({ urgent: 30, routine: 0, at: DAY_MS }, 1);
   assert.deepEqual([budget.allows('urgent', 0), budget.allows('urgent', 600_000)], [false, true]);
   const { url, requests } = await startReceiver(context);
-  const { add, pass } = openHost(context, `ntfy ${url}`, WAIT_MS);
+  const { add, pass } = openHost(`ntfy ${url}`, WAIT_MS);
   add('early', 'denied', { time: '2036-01-01T00:00:00.000Z' });
   await pass(60);
   assert.equal(requests.length, 1);
@@ -93,7 +93,7 @@ test('a clock that is set back stops neither the refill of a budget nor a digest
 
 test('an urgent entry overtakes a digest that has no response yet, and is not sent again', async (context) => {
   const receiver = await startReceiver(context);
-  const { add, addUrgent, pass, queue } = openHost(context, `ntfy ${receiver.url}`);
+  const { add, addUrgent, pass, queue } = openHost(`ntfy ${receiver.url}`);
   const slow = Promise.withResolvers<{ end: () => unknown }>();
   receiver.respond = slow.resolve;
   add('routine');
@@ -113,7 +113,7 @@ test('an urgent entry overtakes a digest that has no response yet, and is not se
 
 test('a failed digest delays an urgent entry only by its Retry-After', async (context) => {
   const receiver = await startReceiver(context);
-  const { add, addUrgent, pass } = openHost(context, `ntfy ${receiver.url}`);
+  const { add, addUrgent, pass } = openHost(`ntfy ${receiver.url}`);
   receiver.respond = (response) => response.writeHead(429, { 'retry-after': '2' }).end();
   add('routine');
   await pass(0);
@@ -125,7 +125,7 @@ test('a failed digest delays an urgent entry only by its Retry-After', async (co
 
 test('an urgent entry outlasts a flood of routine ones and of the status in the queue', async (context) => {
   const { url, requests } = await startReceiver(context);
-  const { add, addUrgent, pass } = openHost(context, `ntfy ${url}`);
+  const { add, addUrgent, pass } = openHost(`ntfy ${url}`);
   addUrgent('intruder');
   for (let count = 0; count < 600; count++) add('routine', count % 2 === 0 ? 'status' : 'denied');
   await pass(0);
@@ -134,7 +134,7 @@ test('an urgent entry outlasts a flood of routine ones and of the status in the 
 
 test("Discord's 404 stops its messages, also after a restart, until the file changes or a test succeeds", async (context) => {
   const [discord, other] = [await startReceiver(context), await startReceiver(context)];
-  const host = openHost(context, `discord ${discord.url}\njson ${other.url}`);
+  const host = openHost(`discord ${discord.url}\njson ${other.url}`);
   discord.respond = other.respond = (response) => response.writeHead(404).end();
   host.addUrgent('kept');
   await host.pass(0);

@@ -7,8 +7,8 @@ import { readWebhookFile } from './webhook-file.ts';
 
 const NOTIFICATION = { kind: 'denied', id: 'a1', text: 'text', time: '2026-05-04T03:02:01.000Z' } as const;
 
-test('a saved queue is damaged if a number is beyond the last one, or a text is none', async (context) => {
-  const { file } = writeWebhooks(context, '');
+test('a saved queue is damaged if a number is beyond the last one, or a text is none', async () => {
+  const { file } = writeWebhooks('');
   const state = {
     last: 1,
     settled: 0,
@@ -27,8 +27,8 @@ test('a saved queue is damaged if a number is beyond the last one, or a text is 
   assert.equal(await loads({ records: { key: { urgent: 'many' } } }), false);
 });
 
-test('a webhook gets only what it lacks, and the queue keeps only what some webhook lacks', async (context) => {
-  const { file } = writeWebhooks(context, '');
+test('a webhook gets only what it lacks, and the queue keeps only what some webhook lacks', async () => {
+  const { file } = writeWebhooks('');
   const queue = new Queue(file);
   for (const id of ['a', 'b', 'c']) queue.add({ ...NOTIFICATION, id });
   queue.advance('slow', 1);
@@ -39,9 +39,9 @@ test('a webhook gets only what it lacks, and the queue keeps only what some webh
   assert.deepEqual(readFileSync(file, 'utf8').match(/(?<="id":")\w/g), ['b', 'c']);
 });
 
-test('a file of webhooks that cannot be used says why', (context) => {
+test('a file of webhooks that cannot be used says why', () => {
   const problemOf = (path: string): string => readWebhookFile(path).problems.join();
-  const { folder, file } = writeWebhooks(context, 'json http://[');
+  const { folder, file } = writeWebhooks('json http://[');
   assert.match(problemOf(file), /:1: write a URL that starts with/);
   assert.match(problemOf(folder), /is not a file of at most/);
   assert.match(problemOf(`${file}/below`), /^cannot read .*: ENOTDIR$/);
@@ -49,8 +49,8 @@ test('a file of webhooks that cannot be used says why', (context) => {
   assert.match(problemOf(file), /:1: write one of/);
 });
 
-test('a withdrawn notification is neither sent nor counted as omitted, unless it is urgent', (context) => {
-  const queue = new Queue(writeWebhooks(context, '').file);
+test('a withdrawn notification is neither sent nor counted as omitted, unless it is urgent', () => {
+  const queue = new Queue(writeWebhooks('').file);
   for (const each of [
     NOTIFICATION,
     { ...NOTIFICATION, urgent: true as const },

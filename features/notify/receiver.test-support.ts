@@ -27,11 +27,8 @@ export async function startReceiver(context: TestContext): Promise<Receiver> {
   return receiver;
 }
 
-export function writeWebhooks(
-  context: TestContext,
-  content: string | Buffer,
-): { folder: string; file: string } {
-  const folder = temporaryFolder(context);
+export function writeWebhooks(content: string | Buffer): { folder: string; file: string } {
+  const folder = temporaryFolder();
   const file = join(folder, 'webhooks');
   writeFileSync(file, content, { mode: 0o600 });
   return { folder, file };

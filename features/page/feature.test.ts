@@ -8,8 +8,8 @@ import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { pageSubsystem } from './feature.ts';
 import { LOGIN_FILE } from './login-file.ts';
 
-test('root ends one stored login or all of them, which is audited if there was any', async (context) => {
-  const stateDir = temporaryFolder(context);
+test('root ends one stored login or all of them, which is audited if there was any', async () => {
+  const stateDir = temporaryFolder();
   const login = { role: 'admin', client: '192.0.2.1', created: '', expires: '9999-01-01' };
   const logins = ['a', 'b', 'c', 'd'].map((id) => ({
     tokenHash: id,

@@ -13,8 +13,8 @@ function stateWith(hash: object, login: object): object {
   return { passwords: { admin: HASH, viewer: { ...HASH, ...hash } }, logins };
 }
 
-test('one wrong field makes the whole file of logins damaged, and a missing file is not', async (context) => {
-  const folder = temporaryFolder(context);
+test('one wrong field makes the whole file of logins damaged, and a missing file is not', async () => {
+  const folder = temporaryFolder();
   const file = join(folder, 'logins.json');
   const read = (state: object): Promise<unknown> => {
     writeFileSync(file, JSON.stringify(state));

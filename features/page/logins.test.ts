@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Attempts } from './attempts.ts';
 import { Logins } from './logins.ts';
@@ -9,8 +9,8 @@ import { Logins } from './logins.ts';
 const [ADMIN, VIEWER, CLIENT] = ['the admin password', 'the viewer password', '192.0.2.1'];
 const [WRONG, LIMITED] = [{ code: 'LOGIN_REQUIRED' }, { code: 'LOGIN_LIMITED' }];
 
-async function openLogins(context: TestContext) {
-  const folder = temporaryFolder(context);
+async function openLogins() {
+  const folder = temporaryFolder();
   const time = { now: 0 };
   const file = join(folder, 'logins.json');
   const reopen = async (): Promise<Logins> => {
@@ -24,8 +24,8 @@ async function openLogins(context: TestContext) {
   return { logins, folder, file, time, reopen };
 }
 
-test('a login outlasts a restart, is stored only as a hash, and expires after 30 days', async (context) => {
-  const { logins, file, time, reopen } = await openLogins(context);
+test('a login outlasts a restart, is stored only as a hash, and expires after 30 days', async () => {
+  const { logins, file, time, reopen } = await openLogins();
   const { token, login } = await logins.logIn(VIEWER, CLIENT);
   const stored = readFileSync(file, 'utf8');
   assert.deepEqual(
@@ -42,30 +42,30 @@ test('a login outlasts a restart, is stored only as a hash, and expires after 30
   assert.deepEqual([restarted.find(token), restarted.list()], [undefined, []]);
 });
 
-test('a new password ends the logins of its role, also one that is being checked', async (context) => {
-  const { logins } = await openLogins(context);
+test('a new password ends the logins of its role, also one that is being checked', async () => {
+  const { logins } = await openLogins();
   const [admin, viewer] = [await logins.logIn(ADMIN, CLIENT), await logins.logIn(VIEWER, CLIENT)];
   const changing = logins.setPassword('admin', 'another password');
   await assert.rejects(logins.logIn(ADMIN, CLIENT), WRONG);
   assert.deepEqual([await changing, logins.list()], [[admin.login], [viewer.login]]);
 });
 
-test('a password is refused if it is short, has several lines, or is that of the other role', async (context) => {
-  const { logins } = await openLogins(context);
+test('a password is refused if it is short, has several lines, or is that of the other role', async () => {
+  const { logins } = await openLogins();
   for (const password of ['', 'eleven char', 'the first line\nthe second', ADMIN])
     await assert.rejects(logins.setPassword('viewer', password), { code: 'PASSWORD_REFUSED' });
   await logins.logIn(VIEWER, CLIENT);
 });
 
-test('many logins of a viewer end only the oldest of that role', async (context) => {
-  const { logins } = await openLogins(context);
+test('many logins of a viewer end only the oldest of that role', async () => {
+  const { logins } = await openLogins();
   const [admin, oldest] = [await logins.logIn(ADMIN, CLIENT), await logins.logIn(VIEWER, CLIENT)];
   for (let count = 0; count < 50; count++) await logins.logIn(VIEWER, CLIENT);
   assert.deepEqual([logins.find(admin.token), logins.find(oldest.token)], [admin.login, undefined]);
 });
 
-test('concurrent wrong passwords count at once, and a right one does not reset the count', async (context) => {
-  const { logins } = await openLogins(context);
+test('concurrent wrong passwords count at once, and a right one does not reset the count', async () => {
+  const { logins } = await openLogins();
   await assert.rejects(logins.logIn('wrong', CLIENT), WRONG);
   await logins.logIn(VIEWER, CLIENT);
   const codes = await Promise.all(
@@ -92,8 +92,8 @@ test('wrong passwords from many addresses stop all clients except those that hav
   attempts.begin('2001:db8::ff', []);
 });
 
-test('a damaged file of logins admits nobody, until a password is set', async (context) => {
-  const { file, reopen } = await openLogins(context);
+test('a damaged file of logins admits nobody, until a password is set', async () => {
+  const { file, reopen } = await openLogins();
   for (const text of [
     '{"pass',
     'null',
@@ -108,16 +108,16 @@ test('a damaged file of logins admits nobody, until a password is set', async (c
   }
 });
 
-test('a password that cannot be stored changes nothing', async (context) => {
-  const { logins, folder } = await openLogins(context);
+test('a password that cannot be stored changes nothing', async () => {
+  const { logins, folder } = await openLogins();
   const { login } = await logins.logIn(ADMIN, CLIENT);
   rmSync(folder, { recursive: true });
   await assert.rejects(logins.setPassword('admin', undefined), { code: 'LOGINS_UNWRITABLE' });
   assert.deepEqual(logins.list(), [login]);
 });
 
-test('the listeners hear of a logout, so that its streams end at once', async (context) => {
-  const { logins } = await openLogins(context);
+test('the listeners hear of a logout, so that its streams end at once', async () => {
+  const { logins } = await openLogins();
   const { login } = await logins.logIn(ADMIN, CLIENT);
   const seen: unknown[] = [];
   logins.onChange.add(() => void seen.push(logins.list()));

@@ -27,8 +27,8 @@ test('a host refuses to join a cluster whose policy lacks its protection', async
   await joinWith(state);
 });
 
-test('a new entry goes to the log and the webhooks once, and into a file that weir cleanup removes', async (context) => {
-  const stateDir = temporaryFolder(context);
+test('a new entry goes to the log and the webhooks once, and into a file that weir cleanup removes', async () => {
+  const stateDir = temporaryFolder();
   const [site, sent, logged] = [await enforcedSite(), [] as object[], [] as string[]];
   const withdrawn: string[] = [];
   const review = await reviewSubsystem.open({
@@ -138,7 +138,7 @@ test('the status counts the projects by their state, and warns of an enforced co
 });
 
 test('the open entries outlast a restart, and later flows are added to them', async (context) => {
-  const stateDir = temporaryFolder(context);
+  const stateDir = temporaryFolder();
   const flowLog = { onFlow: new Listeners<[kind: object, occurrence: object]>() };
   const open = async ({ protector }: Site) =>
     reviewSubsystem.open({

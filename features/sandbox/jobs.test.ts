@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer, Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { monotonicClock } from '../../base/core/index.ts';
 import { processBirth } from '../../base/kernel/index.ts';
 import { FakeRecords } from '../../network/endpoint/host.test-support.ts';
@@ -37,14 +36,13 @@ function start() {
 
 /** Returns the agent's end of a connection from this process. */
 async function ownConnection(context: TestContext): Promise<Socket> {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-jobs-'));
+  const folder = temporaryFolder();
   const server = createServer().listen(join(folder, 'socket'));
   const client = connect(join(folder, 'socket'));
   const [accepted] = await once(server, 'connection');
   context.after(() => {
     for (const socket of [client, accepted]) socket.destroy();
     server.close();
-    rmSync(folder, { recursive: true });
   });
   return accepted;
 }

@@ -36,8 +36,8 @@ test('the error of a command has its cause, and nothing that it has printed', as
   await assert.rejects(runCommand('sleep 1000', signal, 50), /did not end within/);
 });
 
-test('an interrupted command ends with its children', async (context) => {
-  const folder = temporaryFolder(context);
+test('an interrupted command ends with its children', async () => {
+  const folder = temporaryFolder();
   const [file, stop] = [join(folder, 'pid'), new AbortController()];
   const run = runCommand(`sleep 1000 & echo $! > ${file}; wait`, stop.signal);
   await eventually(() => assert.match(readFileSync(file, 'utf8'), /\d\n/));

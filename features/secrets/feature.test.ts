@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type Call, silentLog, type Supervisor } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
@@ -15,8 +15,8 @@ import { BOUND } from './host.test-support.ts';
 
 type TaskOptions = Parameters<Supervisor['start']>[0];
 
-async function open(context: TestContext, runDir = '/run/weir') {
-  const folder = temporaryFolder(context);
+async function open(runDir = '/run/weir') {
+  const folder = temporaryFolder();
   const events: string[] = [];
   const tasks: TaskOptions[] = [];
   const start = (task: TaskOptions) => {
@@ -34,8 +34,8 @@ async function open(context: TestContext, runDir = '/run/weir') {
   return { ...opened, folder, events, extensions, runTask };
 }
 
-test('a change of a secret reaches policy, the label and the task that renews secrets', async (context) => {
-  const { renewals, extensions, events } = await open(context);
+test('a change of a secret reaches policy, the label and the task that renews secrets', async () => {
+  const { renewals, extensions, events } = await open();
   const membership = extensions.memberships[0]!({
     join: async () => void events.push('join'),
     leave: async () => void events.push('leave'),
@@ -55,7 +55,7 @@ test('a change of a secret reaches policy, the label and the task that renews se
 
 test('the task runs commands that are due, rests without any, and ends with them', async (context) => {
   context.mock.timers.enable({ apis: ['Date'], now: Date.now() });
-  const { secrets, renewals, runTask, close, events, folder } = await open(context);
+  const { secrets, renewals, runTask, close, events, folder } = await open();
   await renewals.set('typed', { value: 'v' });
   assert.equal(runTask(), undefined);
   const renewal = { command: `touch ${folder}/started; sleep 1000`, everySeconds: 60 };
@@ -68,16 +68,16 @@ test('the task runs commands that are due, rests without any, and ends with them
   await assert.rejects(renewals.set('b', { command: 'echo v', everySeconds: 60 }), /was interrupted/);
 });
 
-test('the managed plugin refuses commands', async (context) => {
-  const { renewals } = await open(context, '/host/run/weir');
+test('the managed plugin refuses commands', async () => {
+  const { renewals } = await open('/host/run/weir');
   await assert.rejects(renewals.set('a', { command: 'echo v', everySeconds: 60 }), {
     code: 'SECRET_COMMAND_FAILED',
     message: /managed plugin/,
   });
 });
 
-test('the route for a rotation replaces the root that containers trust, and logs its fingerprint', async (context) => {
-  const folder = temporaryFolder(context);
+test('the route for a rotation replaces the root that containers trust, and logs its fingerprint', async () => {
+  const folder = temporaryFolder();
   const { routes } = await authoritySubsystem.open({
     config: { stateDir: folder, runDir: folder },
     log: silentLog,

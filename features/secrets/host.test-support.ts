@@ -1,5 +1,4 @@
 /** A host with real secrets and policy, whose containers are only records. */
-import type { TestContext } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Listeners, silentLog, UserError } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
@@ -16,8 +15,8 @@ export async function pairUntil(end: string): Promise<KeyPair> {
   return RootIssuer.createRoot('site', { notBefore: new Date('2020-01-01'), notAfter: new Date(end) });
 }
 
-export async function openHost(context: TestContext) {
-  const secrets = await Secrets.open(temporaryFolder(context));
+export async function openHost() {
+  const secrets = await Secrets.open(temporaryFolder());
   const renewals = new Renewals(secrets, async (command) => `output of ${command}`, silentLog);
   const declared = new DeclaredRules({
     mode: 'on',

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
@@ -15,7 +14,7 @@ const HOUR = 3600;
 
 /** The command prints the file `token`, and waits while the file `hold` exists. Only the test moves the clock. */
 class Host {
-  readonly folder = mkdtempSync(join(tmpdir(), 'weir-renewals-'));
+  readonly folder = temporaryFolder();
   readonly command = `cd ${this.folder}; while test -e hold; do sleep 0.01; done; cat token`;
   secrets!: Secrets;
   renewals!: Renewals;
@@ -23,7 +22,7 @@ class Host {
   static async start(context: TestContext, everySeconds = HOUR): Promise<Host> {
     const host = new Host();
     context.mock.timers.enable({ apis: ['Date'], now: Date.now() });
-    context.after(() => host.renewals.close().then(() => rmSync(host.folder, { recursive: true })));
+    context.after(() => host.renewals.close());
     await host.restart();
     host.write('token', 'first');
     await host.renewals.set('a', { command: host.command, everySeconds });
@@ -111,7 +110,7 @@ test('a set changes nothing if its command fails, and runs none if another optio
 /** Returns renewals of a secret that is due. Its command ends when the test says so. */
 async function dueSecret(context: TestContext) {
   context.mock.timers.enable({ apis: ['Date'], now: Date.now() });
-  const secrets = await Secrets.open(temporaryFolder(context));
+  const secrets = await Secrets.open(temporaryFolder());
   const runs: { resolve: (value: string) => void; reject: (error: Error) => void }[] = [];
   const run = () => new Promise<string>((resolve, reject) => void runs.push({ resolve, reject }));
   await secrets.set('a', () => ({

@@ -17,7 +17,7 @@ const UNUSED = { setAt: NOW, containers: [], rules: [] };
 
 /** Returns a request that this process has sent to itself on a Unix socket. */
 async function ownRequest(context: TestContext): Promise<IncomingMessage> {
-  const path = join(temporaryFolder(context), 'api.sock');
+  const path = join(temporaryFolder(), 'api.sock');
   const server = createServer().listen(path);
   const client = connect(path);
   const [socket] = (await once(server, 'connection')) as [Socket];
@@ -28,7 +28,7 @@ async function ownRequest(context: TestContext): Promise<IncomingMessage> {
 
 async function openRoutes(context: TestContext) {
   context.mock.timers.enable({ apis: ['Date'], now: Date.parse(NOW) });
-  const [{ parts, state }, request] = [await openHost(context), await ownRequest(context)];
+  const [{ parts, state }, request] = [await openHost(), await ownRequest(context)];
   const routes = secretRoutes(parts);
   const audited: unknown[] = [];
   const audit = (change: object): void => void audited.push(JSON.parse(JSON.stringify(change)));

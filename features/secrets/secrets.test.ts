@@ -1,23 +1,23 @@
 import assert from 'node:assert/strict';
 import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { changedSecret } from './change.ts';
 import { BOUND, pairUntil } from './host.test-support.ts';
 import { Secrets } from './secrets.ts';
 
-function folderOf(context: TestContext): string {
-  return join(temporaryFolder(context), 'secrets');
+function folderOf(): string {
+  return join(temporaryFolder(), 'secrets');
 }
 
 function set(secrets: Secrets, name: string, value = 'PLANTED'): Promise<unknown> {
   return secrets.set(name, () => ({ name, value }));
 }
 
-test('secrets outlast a restart in files that only their owner can read', async (context) => {
-  const folder = folderOf(context);
+test('secrets outlast a restart in files that only their owner can read', async () => {
+  const folder = folderOf();
   const secrets = await Secrets.open(folder);
   await Promise.all([set(secrets, 'a'), set(secrets, 'shop/a', 'other'), set(secrets, 'b')]);
   await secrets.delete('b');
@@ -30,8 +30,8 @@ test('secrets outlast a restart in files that only their owner can read', async 
   );
 });
 
-test('the files of secrets are written again after another program has deleted them', async (context) => {
-  const folder = folderOf(context);
+test('the files of secrets are written again after another program has deleted them', async () => {
+  const folder = folderOf();
   const secrets = await Secrets.open(folder);
   await set(secrets, 'a');
   const [comparison, { signal }] = [secrets.compareFiles(), new AbortController()];
@@ -42,8 +42,8 @@ test('the files of secrets are written again after another program has deleted t
   assert.deepEqual((await Secrets.open(folder)).list(), secrets.list());
 });
 
-test('reads a file of format 1', async (context) => {
-  const folder = folderOf(context);
+test('reads a file of format 1', async () => {
+  const folder = folderOf();
   await set(await Secrets.open(folder), 'a');
   const header = { name: 'X-Key', template: '{}' };
   const secret = { names: ['a.example'], header, value: 'v', setAt: '2026-01-01T00:00:00.000Z' };
@@ -51,8 +51,8 @@ test('reads a file of format 1', async (context) => {
   assert.deepEqual((await Secrets.open(folder)).list(), [{ ...secret, name: 'a' }]);
 });
 
-test('a rule gets the secret of its namespace, or else the one without a namespace', async (context) => {
-  const secrets = await Secrets.open(folderOf(context));
+test('a rule gets the secret of its namespace, or else the one without a namespace', async () => {
+  const secrets = await Secrets.open(folderOf());
   await Promise.all([set(secrets, 'a'), set(secrets, 'shop/a')]);
   const found = [{ namespace: 'shop' }, { namespace: 'blog' }, {}].map((of) =>
     secrets.get({ ...of, name: 'a' }),
@@ -63,8 +63,8 @@ test('a rule gets the secret of its namespace, or else the one without a namespa
   );
 });
 
-test('a change resolves after its listeners', async (context) => {
-  const secrets = await Secrets.open(folderOf(context));
+test('a change resolves after its listeners', async () => {
+  const secrets = await Secrets.open(folderOf());
   const seen: unknown[] = [];
   secrets.onChanged.add((name) => setImmediate().then(() => void seen.push(secrets.get({ name })?.value)));
   await set(secrets, 'a');
@@ -72,8 +72,8 @@ test('a change resolves after its listeners', async (context) => {
   assert.deepEqual(seen, ['PLANTED', undefined]);
 });
 
-test('names that are no plain file names are refused without quoting them', async (context) => {
-  const secrets = await Secrets.open(folderOf(context));
+test('names that are no plain file names are refused without quoting them', async () => {
+  const secrets = await Secrets.open(folderOf());
   for (const name of ['', '..', '../a', 'a/b/c', 'a+b', 'a b', 'a\n', 'x'.repeat(64)]) {
     await assert.rejects(set(secrets, name), { message: 'the name of the secret is not valid' });
     await assert.rejects(secrets.delete(name), { message: 'the name of the secret is not valid' });
@@ -81,8 +81,8 @@ test('names that are no plain file names are refused without quoting them', asyn
   await assert.rejects(secrets.delete('a'), { code: 'SECRET_NOT_FOUND' });
 });
 
-test('a damaged file affects only its secret, and stays until that is deleted', async (context) => {
-  const folder = folderOf(context);
+test('a damaged file affects only its secret, and stays until that is deleted', async () => {
+  const folder = folderOf();
   await set(await Secrets.open(folder), 'a');
   const file = join(folder, 'shop+a.json');
   const stored = (secret: object, format = 1): string =>
@@ -117,8 +117,8 @@ test('a damaged file affects only its secret, and stays until that is deleted', 
   }
 });
 
-test('a secret that cannot be written stays as it was; an unreadable folder is a problem', async (context) => {
-  const folder = folderOf(context);
+test('a secret that cannot be written stays as it was; an unreadable folder is a problem', async () => {
+  const folder = folderOf();
   const secrets = await Secrets.open(folder);
   await set(secrets, 'a');
   rmSync(folder, { recursive: true });
@@ -128,8 +128,8 @@ test('a secret that cannot be written stays as it was; an unreadable folder is a
   assert.match((await Secrets.open(folder)).problems.join(), /cannot read the secrets/);
 });
 
-test('each field of a file that was changed by hand is checked, and the problem says which', async (context) => {
-  const folder = temporaryFolder(context);
+test('each field of a file that was changed by hand is checked, and the problem says which', async () => {
+  const folder = temporaryFolder();
   const [names, header] = [['a.example'], { name: 'X', template: '{}' }];
   const cases: [secret: object, reason: string, format?: unknown][] = [
     [{}, 'a newer version', 4],
@@ -163,8 +163,8 @@ test('each field of a file that was changed by hand is checked, and the problem 
   }
 });
 
-test('each kind of secret is read again from its file', async (context) => {
-  const folder = temporaryFolder(context);
+test('each kind of secret is read again from its file', async () => {
+  const folder = temporaryFolder();
   const [pair, plain] = [await pairUntil('2040-01-01'), { value: 'v', names: ['a.example'] }];
   const specs = [
     pair,
@@ -181,8 +181,8 @@ test('each kind of secret is read again from its file', async (context) => {
   assert.deepEqual((await Secrets.open(folder)).list(), secrets.list());
 });
 
-test('a folder that others could read becomes private, and its other files are left alone', async (context) => {
-  const folder = temporaryFolder(context);
+test('a folder that others could read becomes private, and its other files are left alone', async () => {
+  const folder = temporaryFolder();
   chmodSync(folder, 0o755);
   writeFileSync(join(folder, 'notes.txt'), '');
   const secrets = await Secrets.open(folder);
@@ -193,8 +193,8 @@ test('a folder that others could read becomes private, and its other files are l
   );
 });
 
-test('a secret whose file cannot be deleted stays', async (context) => {
-  const folder = temporaryFolder(context);
+test('a secret whose file cannot be deleted stays', async () => {
+  const folder = temporaryFolder();
   const secrets = await Secrets.open(folder);
   await set(secrets, 'a');
   rmSync(join(folder, 'a.json'));
@@ -203,8 +203,8 @@ test('a secret whose file cannot be deleted stays', async (context) => {
   assert.equal(secrets.require('a').value, 'PLANTED');
 });
 
-test('no secret can be set or used after a start with an unreadable folder', async (context) => {
-  const folder = folderOf(context);
+test('no secret can be set or used after a start with an unreadable folder', async () => {
+  const folder = folderOf();
   writeFileSync(folder, '');
   const secrets = await Secrets.open(folder);
   rmSync(folder);
@@ -213,8 +213,8 @@ test('no secret can be set or used after a start with an unreadable folder', asy
   await assert.rejects(set(secrets, 'a'), error);
 });
 
-test('a rule without a namespace does not get a secret of the namespace "undefined"', async (context) => {
-  const secrets = await Secrets.open(folderOf(context));
+test('a rule without a namespace does not get a secret of the namespace "undefined"', async () => {
+  const secrets = await Secrets.open(folderOf());
   await set(secrets, 'undefined/a');
   assert.equal(secrets.get({ name: 'a' }), undefined);
 });

@@ -6,8 +6,8 @@ import { labelWarnings, secretMetrics, secretsStatus } from './status.ts';
 
 const LABEL = 'weir.secrets';
 
-test('the status counts the secrets while nothing is wrong', async (context) => {
-  const { parts, state } = await openHost(context);
+test('the status counts the secrets while nothing is wrong', async () => {
+  const { parts, state } = await openHost();
   await parts.renewals.set('a', { ...BOUND, names: ['*.example.com'] });
   state.containers = { bot: { [LABEL]: 'a' }, plain: {} };
   assert.deepEqual(secretsStatus(parts), { state: 'ok', message: '1 secret' });
@@ -15,8 +15,8 @@ test('the status counts the secrets while nothing is wrong', async (context) => 
   assert.deepEqual(secretsStatus(parts), { state: 'ok', message: '2 secrets' });
 });
 
-test('each secret with a certificate has the time of its expiry as a metric', async (context) => {
-  const { parts } = await openHost(context);
+test('each secret with a certificate has the time of its expiry as a metric', async () => {
+  const { parts } = await openHost();
   await parts.renewals.set('a', BOUND);
   await parts.renewals.set('site', await pairUntil('2999-01-01'));
   assert.deepEqual(secretMetrics(parts.secrets)[0]?.values, [
@@ -24,8 +24,8 @@ test('each secret with a certificate has the time of its expiry as a metric', as
   ]);
 });
 
-test('the status warns about expired certificates, names of other owners, and networks of other drivers', async (context) => {
-  const { parts, state } = await openHost(context);
+test('the status warns about expired certificates, names of other owners, and networks of other drivers', async () => {
+  const { parts, state } = await openHost();
   await parts.renewals.set('a', BOUND);
   await parts.renewals.set('site', await pairUntil('2021-01-01'));
   await parts.secrets.set('wide', () => ({ name: 'wide', value: 'v', names: ['*.github.io', 'a.example'] }));
@@ -39,8 +39,8 @@ test('the status warns about expired certificates, names of other owners, and ne
   assert.deepEqual(secretsStatus(parts), { state: 'warning', message: warnings.join('; ') });
 });
 
-test('running containers that cannot start again are listed by their problem', async (context) => {
-  const { parts, state } = await openHost(context);
+test('running containers that cannot start again are listed by their problem', async () => {
+  const { parts, state } = await openHost();
   await parts.renewals.set('a', BOUND);
   const missing = { [LABEL]: 'gone' };
   state.containers = { one: missing, two: missing, ended: missing, bot: { [LABEL]: 'a' }, plain: {} };
@@ -52,8 +52,8 @@ test('running containers that cannot start again are listed by their problem', a
   assert.deepEqual(warnings(), [gone, 'bot: cannot start again: no proxy']);
 });
 
-test('a secret is reported if rules allow none of its names, or only plain requests on its port', async (context) => {
-  const { parts, state } = await openHost(context);
+test('a secret is reported if rules allow none of its names, or only plain requests on its port', async () => {
+  const { parts, state } = await openHost();
   const warnings = async (names: string[], port: string, rules?: object): Promise<string[]> => {
     await parts.renewals.set('a', { ...BOUND, names });
     const toPorts = [{ ports: [{ port, protocol: 'TCP' as const }], ...rules }];

@@ -7,7 +7,7 @@ import { LookedUp } from './looked-up.ts';
 import { LookupFile } from './lookup-file.ts';
 
 test('the next agent knows the recent lookups, and which of them were for mail servers', async (context) => {
-  const path = join(temporaryFolder(context), 'lookups.json');
+  const path = join(temporaryFolder(), 'lookups.json');
   const [before, after, warn] = [new LookedUp(), new LookedUp(), context.mock.fn()];
   const file = new LookupFile(path, before);
   await file.load({ warn });

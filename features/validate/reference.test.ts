@@ -1,9 +1,9 @@
 /** Checks the policy files and labels in the examples of docs/reference, as `weir policy validate` does for a user. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { parse } from 'yaml';
 import { withCommands } from '../../base/command/fake-agent.test-support.ts';
 import { addPolicy } from '../../network/cli.ts';
@@ -43,14 +43,13 @@ function examplesOf(page: string): string[] {
 
 /** Validates the examples of these pages in one run. Returns the command's output if it has an error or a warning. */
 async function faultOf(pages: Record<string, string>): Promise<string | undefined> {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-reference-'));
+  const folder = temporaryFolder();
   for (const [name, page] of Object.entries(pages))
     for (const [index, file] of examplesOf(page).entries())
       writeFileSync(join(folder, `${name}-${index + 1}.yaml`), file);
   const { code, out, err } = await runWeir(['policy', 'validate', folder, '--preset-dir', folder], {
     env: { WEIR_SOCK: join(folder, 'none.sock') },
   });
-  rmSync(folder, { recursive: true });
   return code === 0 && !out.includes('warning:') ? undefined : out + err;
 }
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type Ran, refuse, withCommands } from '../../base/command/fake-agent.test-support.ts';
 import { addPolicy } from '../../network/cli.ts';
 import { addValidate } from './cli.ts';
@@ -11,12 +11,11 @@ const { fakeAgent, runWeir } = withCommands(addPolicy, addValidate);
 
 /** Validates a file without an agent and without Compose. Its folder has the preset `@mine`. */
 async function validate(content: string | Buffer, ...flags: string[]): Promise<Ran> {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-validate-'));
+  const folder = temporaryFolder();
   const files = { 'c.yaml': content, 'mine.txt': 'a.example:443' };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
   const words = ['policy', 'validate', join(folder, 'c.yaml'), '--preset-dir', folder, ...flags];
   const ran = await runWeir(words, { env: { WEIR_SOCK: join(folder, 'none.sock'), PATH: folder } });
-  rmSync(folder, { recursive: true });
   return { ...ran, out: ran.out.replaceAll(`${folder}/`, '') };
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { withCommands } from '../../base/command/fake-agent.test-support.ts';
 import { type api, type Call, HostError, silentLog, Supervisor } from '../../base/core/index.ts';
@@ -20,8 +20,8 @@ import { policyHistoryRoutes } from './policy-history.ts';
 const CALL = { user: 'ann', audit: (): void => {} };
 
 /** Starts a host with a history. With `former`, it has the state of that one, as after a restart. */
-async function start(t: TestContext, name: string, store?: Store, former?: { folder: string; host: Host }) {
-  const folder = former?.folder ?? temporaryFolder(t);
+async function start(name: string, store?: Store, former?: { folder: string; host: Host }) {
+  const folder = former?.folder ?? temporaryFolder();
   const host = await Host.start(store, former?.host.local);
   const { policy, rollback } = host;
   const history = new PolicyHistory({
@@ -53,12 +53,12 @@ async function start(t: TestContext, name: string, store?: Store, former?: { fol
   };
 }
 
-test('the history survives a restart, and its commands print origin and difference', async (t) => {
-  const first = await start(t, 'one');
+test('the history survives a restart, and its commands print origin and difference', async () => {
+  const first = await start('one');
   await first.add('a');
   await first.add('b', 'protect.enforce');
   await first.history.save();
-  const { history, host, revert, show } = await start(t, 'one', undefined, first);
+  const { history, host, revert, show } = await start('one', undefined, first);
   await using agent = await withCommands(addPolicy).fakeAgent({
     'POST /v1/policy/revert?revision=1&dryRun=true': await revert({ revision: 1, dryRun: true }),
     'POST /v1/policy/revert?revision=2&force=true&rollbackSeconds=9': await revert({ revision: 2 }),
@@ -78,8 +78,8 @@ test('the history survives a restart, and its commands print origin and differen
     assert.match((await agent.weir(`policy ${line}`)).out, want);
 });
 
-test('a revert passes the checks against lock-out, and can be rolled back', async (t) => {
-  const { host, add, revert, origins, audited } = await start(t, 'one');
+test('a revert passes the checks against lock-out, and can be rolled back', async () => {
+  const { host, add, revert, origins, audited } = await start('one');
   await add('a');
   host.policy.onCheck.add(() => Promise.reject(new Error('cuts SSH')));
   await assert.rejects(revert({ revision: 1 }), /cuts SSH/);
@@ -92,17 +92,17 @@ test('a revert passes the checks against lock-out, and can be rolled back', asyn
   assert.deepEqual((await origins()).slice(3), ['4 one policy.rollback', '5 one policy.revert ann 3']);
 });
 
-test('a revert neither ends a cut nor brings one back', async (t) => {
-  const { host, revert } = await start(t, 'one');
+test('a revert neither ends a cut nor brings one back', async () => {
+  const { host, revert } = await start('one');
   for (const name of ['old', 'new'])
     await host.policy.replace(() => [{ ...rulesOf('a')[0], labels: [`weir:cut=${name}`] }], {});
   await revert({ revision: 2 });
   assert.equal(host.names, 'new');
 });
 
-test('the history keeps 100 revisions, on the disk and in etcd', async (t) => {
+test('the history keeps 100 revisions, on the disk and in etcd', async () => {
   const store = memoryStore();
-  const { folder, history, add, revert } = await start(t, 'one', store);
+  const { folder, history, add, revert } = await start('one', store);
   await history.save();
   for (let count = 0; count < 100; count++) await add('a');
   await assert.rejects(revert({ revision: 1 }), { code: 'REVISION_NOT_FOUND' });
@@ -110,8 +110,8 @@ test('the history keeps 100 revisions, on the disk and in etcd', async (t) => {
   assert.deepEqual([readdirSync(folder).length, (await store.list('policy-history/')).length], [101, 200]);
 });
 
-test('a history that cannot be written or is damaged stops neither a change nor a start', async (t) => {
-  const one = await start(t, 'one');
+test('a history that cannot be written or is damaged stops neither a change nor a start', async () => {
+  const one = await start('one');
   rmSync(one.folder, { recursive: true });
   writeFileSync(one.folder, '');
   await one.add('a');
@@ -122,18 +122,18 @@ test('a history that cannot be written or is damaged stops neither a change nor 
   assert.equal((await one.show(2)).rules.length, 1);
   for (const name of ['2.json.gz', 'index.json']) writeFileSync(join(one.folder, name), '[]');
   await assert.rejects(one.revert({ revision: 2 }), { code: 'REVISION_NOT_FOUND' });
-  assert.deepEqual(await (await start(t, 'one', undefined, one)).origins(), ['3']);
+  assert.deepEqual(await (await start('one', undefined, one)).origins(), ['3']);
 });
 
-test('a host that joins gets the revisions that it has missed in place of its own, and keeps them without etcd', async (t) => {
-  const [store, founder, joiner] = [memoryStore(), await start(t, 'one'), await start(t, 'two')];
+test('a host that joins gets the revisions that it has missed in place of its own, and keeps them without etcd', async () => {
+  const [store, founder, joiner] = [memoryStore(), await start('one'), await start('two')];
   await founder.add('a');
   for (const name of ['w', 'x', 'y', 'z']) await joiner.add(name);
   for (const { history } of [founder, joiner]) await history.save();
-  const one = await start(t, 'one', store, founder);
+  const one = await start('one', store, founder);
   await one.add('b', 'review.allow');
   await one.history.share();
-  const two = await start(t, 'two', store, joiner);
+  const two = await start('two', store, joiner);
   await two.revert({ revision: 2 });
   assert.equal(two.host.names, 'a');
   const want = ['1', '2 one policy.import ann', '3 one review.allow ann', '4 two policy.revert ann 2'];
@@ -144,21 +144,21 @@ test('a host that joins gets the revisions that it has missed in place of its ow
   assert.deepEqual([await two.origins(), (await two.history.list()).isComplete], [want, false]);
 });
 
-test('a revision of a host without a history is shared without an origin, also if it arrives during a request', async (t) => {
+test('a revision of a host without a history is shared without an origin, also if it arrives during a request', async () => {
   const store = memoryStore();
-  const [one, old] = [await start(t, 'one', store), await Host.start(store)];
+  const [one, old] = [await start('one', store), await Host.start(store)];
   await one.audited(CALL, 'review.allow', () =>
     old.add('a').then(() => one.host.policy.update(async () => undefined)),
   );
   await one.add('b');
   await one.history.share();
-  const two = await start(t, 'two', store);
+  const two = await start('two', store);
   assert.deepEqual(await two.origins(), ['1', '2', '3 one policy.import ann']);
   assert.equal((await two.show(2)).changes[0]?.name, 'name=a');
 });
 
-test('the agent saves and shares a revision without being asked', async (t) => {
-  const [store, stateDir] = [memoryStore(), temporaryFolder(t)];
+test('the agent saves and shares a revision without being asked', async () => {
+  const [store, stateDir] = [memoryStore(), temporaryFolder()];
   const host = await Host.start(store);
   const { policy, rollback } = host;
   await policy.catchUp();
@@ -192,8 +192,8 @@ test('the difference of a rule of protect is that of its entries, or else of its
   assert.deepEqual(ruleChanges([rule], [{ ...rule, egress: [{}] }])[0]?.added, ['egress: {}']);
 });
 
-test('an undo is refused unless its revision is directly before the one in force', async (t) => {
-  const { add, revert, host } = await start(t, 'one');
+test('an undo is refused unless its revision is directly before the one in force', async () => {
+  const { add, revert, host } = await start('one');
   await add('a');
   await add('b');
   for (const query of [{ revision: 1 }, { revision: 3 }, { revision: 1, dryRun: true }])

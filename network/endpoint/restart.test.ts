@@ -1,20 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { EndpointView } from './endpoint.ts';
-import { appHost, type FakeHost, fakeHost } from './host.test-support.ts';
+import { appHost, fakeHost, restarted } from './host.test-support.ts';
 import { isMountedNamespace } from './mounted-namespace.ts';
 
 /** Removes the identity's number, which the fake allocator assigns anew. */
 function withoutNumber(view: EndpointView): object {
   return { ...view, identity: 'any' };
-}
-
-/** Starts a new host with the same records. */
-async function restarted({ records }: FakeHost): Promise<FakeHost> {
-  const host = fakeHost(records);
-  await host.networks.load();
-  await host.endpoints.restore();
-  return host;
 }
 
 describe('after a restart', () => {

@@ -1,24 +1,13 @@
 /** Hosts with a pending change. Embedded stores take the place of etcd, and the tests set the clocks. */
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
-import { after, test } from 'node:test';
-import { temporaryFolder } from '../../base/core/folder.test-support.ts';
-import { silentLog } from '../../base/core/index.ts';
+import { test } from 'node:test';
 import { eventually, until } from '../../base/core/wait.test-support.ts';
-import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
+import { temporaryStore } from '../../base/kvstore/embedded/files.test-support.ts';
+import { type Store } from '../../base/kvstore/index.ts';
 import { Host } from './host.test-support.ts';
 
-const folder = temporaryFolder();
-let stores = 0;
-
-async function openStore(): Promise<Store> {
-  const store = await openEmbeddedStore({ file: join(folder, `${++stores}.json`), log: silentLog });
-  after(() => store.close());
-  return store;
-}
-
 async function start(shared?: Store): Promise<Host> {
-  return Host.start(shared, await openStore());
+  return Host.start(shared, await temporaryStore());
 }
 
 test('an unconfirmed change is undone as a new revision, and leaves no record', async () => {
@@ -88,7 +77,7 @@ test('a further change needs a rollback too, starts the time again, and is undon
 });
 
 test('another host confirms a change, or undoes it if the importing host is gone', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const [first, second] = [await start(shared), await start(shared)];
   await first.add('a', 60);
   await until('the second host has it', () => second.rollback.waiting !== undefined);
@@ -105,7 +94,7 @@ test('another host confirms a change, or undoes it if the importing host is gone
 });
 
 test('changes of several hosts at once are all undone', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const hosts = [await start(shared), await start(shared), await start(shared)];
   await Promise.all(hosts.map((host, at) => host.add(`rule${at}`, 60)));
   await until('all have all rules', () => hosts.every(({ policy }) => policy.revision === 4));
@@ -116,7 +105,7 @@ test('changes of several hosts at once are all undone', async () => {
 });
 
 test('a host that has rolled back alone keeps saying so while its attempts to read the store fail', async () => {
-  const host = await start(await openStore());
+  const host = await start(await temporaryStore());
   await host.add('a', 60);
   host.isUnplugged = true;
   await assert.rejects(host.pass(60), { code: 'STORE_UNREACHABLE' });
@@ -128,7 +117,7 @@ test('a host that has rolled back alone keeps saying so while its attempts to re
 });
 
 test('hosts that the change cuts off from the store restore their own rules, and then those of the cluster', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const [first, second] = [await start(shared), await start(shared)];
   await first.add('a');
   await first.add('cut', 60);

@@ -1,25 +1,14 @@
 /** Several hosts with one policy. An embedded store takes the place of etcd. */
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
-import { after, mock, test } from 'node:test';
-import { temporaryFolder } from '../../base/core/folder.test-support.ts';
-import { HostError, silentLog } from '../../base/core/index.ts';
+import { mock, test } from 'node:test';
+import { HostError } from '../../base/core/index.ts';
 import { until } from '../../base/core/wait.test-support.ts';
-import { openEmbeddedStore } from '../../base/kvstore/index.ts';
-import type { Store } from '../../base/kvstore/index.ts';
+import { temporaryStore } from '../../base/kvstore/embedded/files.test-support.ts';
 import type { Rule } from '../../policy/index.ts';
 import { MEANING } from './corrections.ts';
 import { PolicyRepository } from './repository.ts';
 
-const folder = temporaryFolder();
 const ADD = { replaceAll: false };
-let stores = 0;
-
-async function openStore(): Promise<Store> {
-  const store = await openEmbeddedStore({ file: join(folder, `${++stores}.json`), log: silentLog });
-  after(() => store.close());
-  return store;
-}
 
 function file(name: string): { name: string; text: string } {
   const rule = { labels: [`name=${name}`], endpointSelector: {}, ingress: [{ fromEntities: ['host'] }] };
@@ -65,7 +54,7 @@ function namesOf(rules: readonly Rule[]): string[] {
 }
 
 test('a change on one host applies to all, and concurrent changes are all kept', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const hosts = [new Host(), new Host(), new Host()];
   for (const { policy } of hosts) policy.share(shared);
   const names = Array.from({ length: 12 }, (_, number) => `rule${number}`);
@@ -80,7 +69,7 @@ test('a change on one host applies to all, and concurrent changes are all kept',
 });
 
 test('the first host publishes its policy, and the others apply it', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const [first, second] = [new Host(), new Host()];
   await first.policy.import([file('kept')], ADD);
   for (const name of ['a', 'b', 'c']) await second.policy.import([file(name)], ADD);
@@ -92,7 +81,7 @@ test('the first host publishes its policy, and the others apply it', async () =>
 });
 
 test('a host whose datapath refuses the policy keeps the previous one and reports the reason', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const [first, second] = [new Host(), new Host()];
   for (const { policy } of [first, second]) policy.share(shared);
   await first.policy.import([file('a')], ADD);
@@ -107,14 +96,14 @@ test('a host whose datapath refuses the policy keeps the previous one and report
 });
 
 test('a host applies the shared policy regardless of its own revision, and two hosts that join at once have the same one', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const [first, second] = [new Host(), new Host()];
   for (const name of ['a', 'b', 'c']) await first.policy.import([file(name)], ADD);
   await first.policy.delete('all');
   for (const { policy } of [first, second]) policy.share(shared);
   await second.policy.import([file('deny')], ADD);
   await until('the host with the higher revision has it', () => first.names === 'deny');
-  const [third, fourth, other] = [new Host(), new Host(), await openStore()];
+  const [third, fourth, other] = [new Host(), new Host(), await temporaryStore()];
   await third.policy.import([file('x')], ADD);
   for (const name of ['y', 'z']) await fourth.policy.import([file(name)], ADD);
   for (const { policy } of [third, fourth]) policy.share(other);
@@ -122,7 +111,7 @@ test('a host applies the shared policy regardless of its own revision, and two h
 });
 
 test('a damaged entry, or a rule that this version does not know, changes nothing and can be replaced', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const host = new Host();
   host.policy.share(shared);
   await host.policy.import([file('a')], ADD);
@@ -138,7 +127,7 @@ test('a damaged entry, or a rule that this version does not know, changes nothin
 });
 
 test('a change whose response is lost succeeds if it has taken effect', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const host = new Host();
   host.policy.share(shared);
   await host.policy.import([file('a')], ADD);
@@ -154,7 +143,7 @@ test('a change whose response is lost succeeds if it has taken effect', async ()
 });
 
 test('a change is refused without effect while the shared store is not reachable', async () => {
-  const shared = await openStore();
+  const shared = await temporaryStore();
   const host = new Host();
   host.policy.share(shared);
   await host.policy.import([file('a')], ADD);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
 import { HostPresets } from './host-presets.ts';
@@ -17,8 +17,8 @@ interface Setup {
   itemsOf: (name: string) => string[] | undefined;
 }
 
-function setUp(context: TestContext): Setup {
-  const folder = temporaryFolder(context);
+function setUp(): Setup {
+  const folder = temporaryFolder();
   const builtIn = [{ name: 'npm', path: 'npm.txt', text: 'npm.example:443' }];
   const presets = new HostPresets({
     builtIn,
@@ -33,8 +33,8 @@ function setUp(context: TestContext): Setup {
   return { presets, folder, write, itemsOf: (name) => presets.current.find(name)?.items };
 }
 
-test('reads files with a byte order mark, CRLF and UTF-16', async (context) => {
-  const { presets, write, itemsOf } = setUp(context);
+test('reads files with a byte order mark, CRLF and UTF-16', async () => {
+  const { presets, write, itemsOf } = setUp();
   const text = '\uFEFF# Ours\r\n- a.example:443\r\n\r\n  # more\r\nb.example:80 GET /a, c.example:22\r\n';
   const wide = Buffer.from(text, 'utf16le');
   for (const content of [text, wide, Buffer.from(wide).swap16()]) {
@@ -44,8 +44,8 @@ test('reads files with a byte order mark, CRLF and UTF-16', async (context) => {
   }
 });
 
-test('reports files that are not usable or have a wrong name, but not backups', async (context) => {
-  const { presets, folder, write } = setUp(context);
+test('reports files that are not usable or have a wrong name, but not backups', async () => {
+  const { presets, folder, write } = setUp();
   mkdirSync(join(folder, 'folder.txt'));
   symlinkSync('nowhere', join(folder, 'link.txt'));
   for (const entry of ['a.yaml', 'Big.txt', 'a.txt~', '.a.txt.swp', 'README.md'])
@@ -62,8 +62,8 @@ test('reports files that are not usable or have a wrong name, but not backups', 
   for (const [at, pattern] of expected.entries()) assert.match(presets.problems[at] ?? '', pattern);
 });
 
-test('no preset allows anything while the folder cannot be read', async (context) => {
-  const { presets, folder, itemsOf } = setUp(context);
+test('no preset allows anything while the folder cannot be read', async () => {
+  const { presets, folder, itemsOf } = setUp();
   rmSync(folder, { recursive: true });
   await presets.refresh();
   assert.deepEqual([itemsOf('npm'), presets.problems], [['npm.example:443'], []]);
@@ -73,8 +73,8 @@ test('no preset allows anything while the folder cannot be read', async (context
   assert.match(presets.problems.join(), /^cannot read the folder .*ENOTDIR.*presets allow nothing$/);
 });
 
-test('a file that is empty only while it is saved changes nothing', async (context) => {
-  const { presets, folder, write } = setUp(context);
+test('a file that is empty only while it is saved changes nothing', async () => {
+  const { presets, folder, write } = setUp();
   await write('mine.txt', 'a.example:443');
   presets.onChanged.add(() => assert.fail('changed'));
   const refreshed = write('mine.txt', '');
@@ -83,8 +83,8 @@ test('a file that is empty only while it is saved changes nothing', async (conte
   assert.deepEqual(presets.current.find('mine')?.items, ['a.example:443']);
 });
 
-test('a change that cannot be enforced does not leave the former rules in force', async (context) => {
-  const { presets, write, itemsOf } = setUp(context);
+test('a change that cannot be enforced does not leave the former rules in force', async () => {
+  const { presets, write, itemsOf } = setUp();
   let enforced: string[] | undefined;
   presets.onChanged.add(() => {
     if (itemsOf('mine')?.includes('huge.example:443') === true) throw new Error('the map is full');

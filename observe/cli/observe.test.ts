@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { utimesSync, writeFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type Ran, withCommands } from '../../base/command/fake-agent.test-support.ts';
 import type { api } from '../../base/core/index.ts';
 import { addObserve } from './observe-command.ts';
@@ -37,9 +37,8 @@ const toPort = (port: number): api.Flow => ({ ...denied, destination: { ...denie
 const linesOf = (records: unknown[]): string =>
   records.map((record) => `${JSON.stringify(record)}\n`).join('');
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-observe-'));
+const folder = temporaryFolder();
 const file = join(folder, 'flows');
-after(() => rmSync(folder, { recursive: true }));
 
 function read(text: string, ...flags: string[]): Promise<Ran> {
   writeFileSync(file, text);

@@ -43,8 +43,8 @@ async function answer(name: string, rows: Row[], periodMs = MINUTE): Promise<Hos
   return { ...collector.result(), patterns: [], coverage: { seconds: 3600, reason: 'asked', gaps: [] } };
 }
 
-test('an activity has the totals of files and memory, and first uses from before the asked time', async (t) => {
-  const host = await new Host(t).start();
+test('an activity has the totals of files and memory, and first uses from before the asked time', async () => {
+  const host = await new Host().start();
   await host.pass(MINUTE);
   const first = new Date(host.now).toISOString();
   for (const pause of [3 * DAY, 10 * MINUTE]) {
@@ -172,8 +172,8 @@ test('an edge was first seen in its oldest period, also if a full table has join
   );
 });
 
-test('an activity has the request patterns of its own edges only', async (t) => {
-  const host = await new Host(t).start();
+test('an activity has the request patterns of its own edges only', async () => {
+  const host = await new Host().start();
   host.request();
   const counts = ['client', 'db'].map(
     async (name) => (await host.history.activity(name, 60)).patterns.length,
@@ -181,8 +181,8 @@ test('an activity has the request patterns of its own edges only', async (t) => 
   assert.deepEqual(await Promise.all(counts), [1, 0]);
 });
 
-test('the counts of denials leave out audited edges, and those that were last denied before the time', async (t) => {
-  const host = await new Host(t).start();
+test('the counts of denials leave out audited edges, and those that were last denied before the time', async () => {
+  const host = await new Host().start();
   host.drop({ destinationPort: 81 });
   host.now += 2 * MINUTE;
   host.count({ isAudited: true, opened: 1 });
@@ -195,8 +195,8 @@ test('the counts of denials leave out audited edges, and those that were last de
   assert.equal((await host.history.denials({ start: 0, end: host.now }, 10, () => true)).length, 2);
 });
 
-test('an activity covers the whole of each period that reaches into its time, and no earlier one', async (t) => {
-  const host = await new Host(t).start();
+test('an activity covers the whole of each period that reaches into its time, and no earlier one', async () => {
+  const host = await new Host().start();
   for (const minutes of [10, 5]) {
     host.count({ sent: 1 });
     await host.pass(minutes * MINUTE);

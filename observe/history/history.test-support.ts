@@ -1,6 +1,5 @@
 /** A history in a temporary folder with a clock that the test sets, and what the containers client and web do. */
 import { join } from 'node:path';
-import type { TestContext } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type api, silentLog } from '../../base/core/index.ts';
 import { ConnectionLog } from '../connections.ts';
@@ -27,16 +26,11 @@ export const named = (subject: string): Named => ({
 });
 
 export class Host {
-  readonly folder: string;
+  readonly folder = join(temporaryFolder(), 'history');
   now = Date.parse('2026-03-01T00:00:00Z');
   history!: History;
   connections!: ConnectionLog;
   readonly #traffic: Traffic[] = [];
-
-  constructor(context: TestContext) {
-    const parent = temporaryFolder(context);
-    this.folder = join(parent, 'history');
-  }
 
   newConnections(): ConnectionLog {
     return new ConnectionLog({

@@ -25,8 +25,8 @@ const sum = (edges: api.Edge[], field: 'sentBytes' | 'drops'): number =>
   edges.reduce((total, edge) => total + edge[field], 0);
 const get = (path: string) => ({ ...sampleRequest().request, path });
 
-test('an edge has connections, bytes, errors, latency and patterns, also after a restart', async (t) => {
-  const host = await new Host(t).start();
+test('an edge has connections, bytes, errors, latency and patterns, also after a restart', async () => {
+  const host = await new Host().start();
   host.count({ opened: 6, accepted: 3, refused: 2, sent: 100, received: 2_000 });
   host.count({ sent: 11 });
   for (const [status, latencyMs] of [
@@ -64,8 +64,8 @@ test('an edge has connections, bytes, errors, latency and patterns, also after a
   assert.deepEqual(await host.edges(MINUTE), []);
 });
 
-test('connections and requests for suggestions outlast a restart, with their times', async (t) => {
-  const host = await new Host(t).start();
+test('connections and requests for suggestions outlast a restart, with their times', async () => {
+  const host = await new Host().start();
   const nightly = {
     ...named('backup'),
     peer: 's3.example',
@@ -93,8 +93,8 @@ test('connections and requests for suggestions outlast a restart, with their tim
   assert.deepEqual(host.history.connectionsCoverage(), { seconds: 30 * 86_400, reason: 'expired', gaps: [] });
 });
 
-test('after a kill, the time since the last save is a gap', async (t) => {
-  const host = await new Host(t).start();
+test('after a kill, the time since the last save is a gap', async () => {
+  const host = await new Host().start();
   host.count({ sent: 1 });
   await host.pass(MINUTE);
   host.count({ sent: 2 });
@@ -105,8 +105,8 @@ test('after a kill, the time since the last save is a gap', async (t) => {
   assert.deepEqual((await host.coverage(DAY)).gaps, [{ secondsAgo: 40, seconds: 40, reason: 'stopped' }]);
 });
 
-test('totals are exact for the time that they name, while periods are joined and expire', async (t) => {
-  const host = await new Host(t).start({ days: 3 });
+test('totals are exact for the time that they name, while periods are joined and expire', async () => {
+  const host = await new Host().start({ days: 3 });
   const steps = [...Array<number>(40).fill(3 * HOUR), ...Array<number>(80).fill(MINUTE)];
   for (const ms of steps) {
     host.count({ sent: ms / 1000 });
@@ -121,8 +121,8 @@ test('totals are exact for the time that they name, while periods are joined and
   assert.ok(filesOf(host, 'allowed').length < 45);
 });
 
-test('a crash while periods are joined counts nothing twice', async (t) => {
-  const host = await new Host(t).start();
+test('a crash while periods are joined counts nothing twice', async () => {
+  const host = await new Host().start();
   for (const sent of [1, 2]) {
     host.count({ sent });
     await host.pass(MINUTE);
@@ -137,8 +137,8 @@ test('a crash while periods are joined counts nothing twice', async (t) => {
   assert.equal(sum(await host.edges(DAY), 'sentBytes'), 3);
 });
 
-test('allowed traffic beyond the size takes no room from denials, and the answer says what is left', async (t) => {
-  const host = await new Host(t).start({ limitBytes: 20_000 });
+test('allowed traffic beyond the size takes no room from denials, and the answer says what is left', async () => {
+  const host = await new Host().start({ limitBytes: 20_000 });
   host.drop();
   for (let minute = 0; minute < 5; minute++) {
     for (let site = 0; site < 900; site++)
@@ -160,8 +160,8 @@ test('allowed traffic beyond the size takes no room from denials, and the answer
   assert.ok(reason === 'evicted' && seconds < 300);
 });
 
-test('a scan of ports and addresses keeps its sum, and hides no denial of another client', async (t) => {
-  const host = await new Host(t).start();
+test('a scan of ports and addresses keeps its sum, and hides no denial of another client', async () => {
+  const host = await new Host().start();
   for (let port = 1; port <= 3_000; port++) host.drop({ destinationPort: port });
   for (let site = 0; site < 3_000; site++)
     host.drop({
@@ -176,8 +176,8 @@ test('a scan of ports and addresses keeps its sum, and hides no denial of anothe
   assert.ok(edges.some(({ client, port }) => client.name === 'web' && port === 22));
 });
 
-test('a server or a proxy that is not there yet has not answered, and has denied nothing', async (t) => {
-  const host = await new Host(t).start();
+test('a server or a proxy that is not there yet has not answered, and has denied nothing', async () => {
+  const host = await new Host().start();
   for (const reason of [151, 224]) host.drop({ reason });
   assert.deepEqual(
     (await host.edges(HOUR)).map(({ verdict, unanswered, drops }) => [verdict, unanswered, drops]),
@@ -185,8 +185,8 @@ test('a server or a proxy that is not there yet has not answered, and has denied
   );
 });
 
-test('a denied name and each kind of denied request have a flow', async (t) => {
-  const host = await new Host(t).start();
+test('a denied name and each kind of denied request have a flow', async () => {
+  const host = await new Host().start();
   host.drop({ dnsName: 'evil\t.example', destinationPort: 53, protocol: 17 });
   for (const path of ['/admin/1', '/admin/2?x', '/secret'])
     host.request({ verdict: 'denied', request: get(path) });
@@ -206,8 +206,8 @@ test('a denied name and each kind of denied request have a flow', async (t) => {
   );
 });
 
-test('a damaged file costs its period, which becomes a gap, and the status says so', async (t) => {
-  const host = await new Host(t).start();
+test('a damaged file costs its period, which becomes a gap, and the status says so', async () => {
+  const host = await new Host().start();
   for (const sent of [1, 2, 4]) {
     host.count({ sent });
     await host.pass(MINUTE);
@@ -225,8 +225,8 @@ test('a damaged file costs its period, which becomes a gap, and the status says 
   assert.deepEqual((await host.coverage(DAY)).gaps, [{ secondsAgo: 3_780, seconds: 3_780, reason: 'lost' }]);
 });
 
-test('a period in a later format is left as it is', async (t) => {
-  const host = await new Host(t).start();
+test('a period in a later format is left as it is', async () => {
+  const host = await new Host().start();
   host.count({ sent: 1 });
   await host.pass(MINUTE);
   const files = filesOf(host, 'allowed');
@@ -236,8 +236,8 @@ test('a period in a later format is left as it is', async (t) => {
   assert.deepEqual(filesOf(host, 'allowed'), files);
 });
 
-test('while nothing can be written, totals stay in memory and the status warns', async (t) => {
-  const host = await new Host(t).start();
+test('while nothing can be written, totals stay in memory and the status warns', async () => {
+  const host = await new Host().start();
   rmSync(host.folder, { recursive: true });
   writeFileSync(host.folder, '');
   for (const sent of [1, 2]) {
@@ -253,8 +253,8 @@ test('while nothing can be written, totals stay in memory and the status warns',
   assert.equal(sum(await (await host.start()).edges(DAY), 'sentBytes'), 3);
 });
 
-test('a clock that was far ahead for a while has erased nothing, and its periods are not in the last minutes', async (t) => {
-  const host = await new Host(t).start();
+test('a clock that was far ahead for a while has erased nothing, and its periods are not in the last minutes', async () => {
+  const host = await new Host().start();
   for (const [sent, ms] of [
     [1, MINUTE],
     [0, 40 * DAY],
@@ -269,8 +269,8 @@ test('a clock that was far ahead for a while has erased nothing, and its periods
   assert.equal(sum(await host.edges(DAY), 'sentBytes'), 5);
 });
 
-test('a clock that is set back loses no totals', async (t) => {
-  const host = await new Host(t).start();
+test('a clock that is set back loses no totals', async () => {
+  const host = await new Host().start();
   for (const ms of [MINUTE, -HOUR, MINUTE, HOUR]) {
     host.count({ sent: 1 });
     await host.pass(ms);
@@ -278,8 +278,8 @@ test('a clock that is set back loses no totals', async (t) => {
   assert.equal(sum(await (await host.start()).edges(DAY), 'sentBytes'), 4);
 });
 
-test('a rare denial and a new kind of connection are due before the minute is over', async (t) => {
-  const host = await new Host(t).start();
+test('a rare denial and a new kind of connection are due before the minute is over', async () => {
+  const host = await new Host().start();
   const isDueAfter = async (action: () => void): Promise<boolean> => {
     action();
     host.history.turn();
@@ -301,8 +301,8 @@ test('a rare denial and a new kind of connection are due before the minute is ov
   assert.equal(host.history.isDue, true);
 });
 
-test('the files of version 1 are read whole', async (t) => {
-  const host = new Host(t);
+test('the files of version 1 are read whole', async () => {
+  const host = new Host();
   cpSync(new URL('../../../test/formats/history-1', import.meta.url), host.folder, { recursive: true });
   host.now += HOUR;
   await host.start();

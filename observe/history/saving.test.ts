@@ -24,8 +24,8 @@ function storeConnections(host: Host, count: number): void {
 const gapsOf = async (host: Host): Promise<string[]> =>
   ((await host.coverage(DAY)).gaps ?? []).map(({ reason, seconds }) => `${reason} ${seconds}`);
 
-test('an idle host writes only its timeline, every ten minutes, and at once after a change or at its end', async (t) => {
-  const host = await new Host(t).start();
+test('an idle host writes only its timeline, every ten minutes, and at once after a change or at its end', async () => {
+  const host = await new Host().start();
   const writesAfter = (ms: number): Promise<boolean> => writes(host, 'timeline', () => host.pass(ms));
   assert.deepEqual([await writesAfter(9 * MINUTE), await writesAfter(MINUTE)], [false, true]);
   assert.deepEqual(readdirSync(host.folder, { recursive: true, encoding: 'utf8' }).toSorted(), [
@@ -46,8 +46,8 @@ test('an idle host writes only its timeline, every ten minutes, and at once afte
   assert.equal(await writes(host, 'timeline', () => host.history.save(true)), true);
 });
 
-test('many connections are written less often, with a gap after a kill, but always at the end', async (t) => {
-  const host = await new Host(t).start();
+test('many connections are written less often, with a gap after a kill, but always at the end', async () => {
+  const host = await new Host().start();
   const writesAfter = (ms: number): Promise<boolean> => writes(host, 'connections', () => host.pass(ms));
   await host.pass(HOUR);
   storeConnections(host, 4_000);
@@ -61,8 +61,8 @@ test('many connections are written less often, with a gap after a kill, but alwa
   assert.deepEqual(await gapsOf(await host.start()), ['stopped 60']);
 });
 
-test('events that are missed make a gap, which outlasts a restart until it expires', async (t) => {
-  const host = await new Host(t).start({ days: 1 });
+test('events that are missed make a gap, which outlasts a restart until it expires', async () => {
+  const host = await new Host().start({ days: 1 });
   await host.pass(MINUTE);
   host.connections.onMissed.emit();
   await host.pass(MINUTE);
@@ -72,8 +72,8 @@ test('events that are missed make a gap, which outlasts a restart until it expir
   assert.deepEqual((await host.coverage(9 * DAY)).gaps, []);
 });
 
-test('the first save is due at once, but a disk that fails is tried once a minute and logged once', async (t) => {
-  const [host, warnings] = [new Host(t), [] as string[]];
+test('the first save is due at once, but a disk that fails is tried once a minute and logged once', async () => {
+  const [host, warnings] = [new Host(), [] as string[]];
   const log = { ...silentLog, warn: (text: string) => void warnings.push(text) };
   await host.open({ log });
   assert.equal(host.history.isDue, true);
@@ -84,14 +84,14 @@ test('the first save is due at once, but a disk that fails is tried once a minut
   assert.equal(warnings.length, 1);
 });
 
-test('a save is due at once after a start, also if the last agent has just saved', async (t) => {
-  const host = await new Host(t).start();
+test('a save is due at once after a start, also if the last agent has just saved', async () => {
+  const host = await new Host().start();
   await host.open();
   assert.equal(host.history.isDue, true);
 });
 
-test('the last save joins and deletes nothing, so that the agent ends soon', async (t) => {
-  const host = await new Host(t).start({ days: 0.5 });
+test('the last save joins and deletes nothing, so that the agent ends soon', async () => {
+  const host = await new Host().start({ days: 0.5 });
   for (let minute = 0; minute < 2; minute++) {
     host.count({ sent: 1 });
     await host.pass(MINUTE);
@@ -104,8 +104,8 @@ test('the last save joins and deletes nothing, so that the agent ends soon', asy
   assert.equal(files(), 0);
 });
 
-test('expired periods are deleted also if nothing can be written', async (t) => {
-  const host = await new Host(t).start({ days: 0.5 });
+test('expired periods are deleted also if nothing can be written', async () => {
+  const host = await new Host().start({ days: 0.5 });
   host.count({ sent: 1 });
   await host.pass(MINUTE);
   rmSync(join(host.folder, 'timeline.gz'));
@@ -114,8 +114,8 @@ test('expired periods are deleted also if nothing can be written', async (t) => 
   assert.deepEqual([host.history.status().state, readdirSync(join(host.folder, 'allowed'))], ['warning', []]);
 });
 
-test('a start deletes temporary files, and a folder that a user deletes is made again', async (t) => {
-  const host = await new Host(t).start();
+test('a start deletes temporary files, and a folder that a user deletes is made again', async () => {
+  const host = await new Host().start();
   const temporary = join(host.folder, 'timeline.gz.1-1.tmp');
   writeFileSync(temporary, '');
   await host.start();
@@ -128,8 +128,8 @@ test('a start deletes temporary files, and a folder that a user deletes is made 
   });
 });
 
-test('an answer has the traffic of this moment, and for the last seconds only that of two tables', async (t) => {
-  const host = await new Host(t).start();
+test('an answer has the traffic of this moment, and for the last seconds only that of two tables', async () => {
+  const host = await new Host().start();
   for (const sent of [1, 2]) {
     host.count({ sent });
     host.now += 6_000;
@@ -151,8 +151,8 @@ test('an answer has the traffic of this moment, and for the last seconds only th
   assert.deepEqual(await sentIn(5_000), [6, 6]);
 });
 
-test('denials are the newest that match in the time asked for, from files and from memory, the oldest first', async (t) => {
-  const host = await new Host(t).start();
+test('denials are the newest that match in the time asked for, from files and from memory, the oldest first', async () => {
+  const host = await new Host().start();
   const start = host.now;
   for (const destinationPort of [1, 2, 3]) {
     host.drop({ destinationPort });
@@ -172,8 +172,8 @@ test('denials are the newest that match in the time asked for, from files and fr
   assert.deepEqual(await portsIn(start + MINUTE, start + 2 * MINUTE, 9), [2, 3]);
 });
 
-test('totals that are counted during a write that fails are kept with the others', async (t) => {
-  const host = await new Host(t).start();
+test('totals that are counted during a write that fails are kept with the others', async () => {
+  const host = await new Host().start();
   const allowed = join(host.folder, 'allowed');
   rmSync(allowed, { recursive: true });
   writeFileSync(allowed, '');
@@ -191,15 +191,15 @@ test('totals that are counted during a write that fails are kept with the others
   assert.equal((await host.edges(DAY))[0]?.sentBytes, sent);
 });
 
-test('an edge that was last used before the time asked for is left out, although its period reaches into it', async (t) => {
-  const host = await new Host(t).start();
+test('an edge that was last used before the time asked for is left out, although its period reaches into it', async () => {
+  const host = await new Host().start();
   host.count({ sent: 1 });
   await host.pass(MINUTE);
   assert.deepEqual([(await host.edges(MINUTE)).length, await host.edges(MINUTE / 2)], [1, []]);
 });
 
-test('a save joins the files of old periods', async (t) => {
-  const host = await new Host(t).start();
+test('a save joins the files of old periods', async () => {
+  const host = await new Host().start();
   for (let minute = 0; minute < 3; minute++) {
     host.count({ sent: 1 });
     await host.pass(MINUTE);
@@ -208,8 +208,8 @@ test('a save joins the files of old periods', async (t) => {
   assert.equal(readdirSync(join(host.folder, 'allowed')).length, 1);
 });
 
-test('denials are sorted by their time, and no file is read if memory has enough of them', async (t) => {
-  const host = await new Host(t).start();
+test('denials are sorted by their time, and no file is read if memory has enough of them', async () => {
+  const host = await new Host().start();
   host.drop();
   await host.pass(MINUTE);
   for (const destinationPort of [81, 82, 83, 82]) {

@@ -34,7 +34,7 @@ function fakeDatapath() {
 
 /** Returns a folder for the history. Until the test ends, the clock advances by a millisecond at each reading. */
 function newHost(t: TestContext): Host {
-  const host = new Host(t);
+  const host = new Host();
   t.mock.method(Date, 'now', () => host.now++);
   return host;
 }

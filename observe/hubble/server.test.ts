@@ -11,7 +11,7 @@ import { toHubbleFlow } from './flow.ts';
 import { sampleFlow } from './sample.test-support.ts';
 
 test('the socket replaces a stale one, is for its owner only, and goes with the server', async (t) => {
-  const path = join(temporaryFolder(t), 'hubble.sock');
+  const path = join(temporaryFolder(), 'hubble.sock');
   writeFileSync(path, '');
   const { server, call } = await serve(t, fixedSource(), path);
   assert.equal(statSync(path).mode & 0o777, 0o600);

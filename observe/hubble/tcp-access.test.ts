@@ -34,7 +34,7 @@ test('loopback needs no TLS, and a port can be tried again', async (t) => {
 });
 
 test('with TLS, only clients with a certificate of the authority get answers', async (t) => {
-  const folder = temporaryFolder(t);
+  const folder = temporaryFolder();
   const [own, client, other] = ['own', 'client', 'other'].map((name) => createPair(folder, name));
   const settings = {
     ...PLAIN,
@@ -55,8 +55,8 @@ test('with TLS, only clients with a certificate of the authority get answers', a
     await assert.rejects(connect(t, address, access).call('Check'), { code: status.UNAVAILABLE });
 });
 
-test('unsafe or incomplete settings are refused', async (t) => {
-  const folder = temporaryFolder(t);
+test('unsafe or incomplete settings are refused', async () => {
+  const folder = temporaryFolder();
   const [own, other] = [createPair(folder, 'own'), createPair(folder, 'other')];
   const tls = { hubbleTlsCert: own.cert, hubbleTlsKey: own.key, hubbleTlsClientCa: other.cert };
   const cases: [Partial<TcpSettings>, RegExp][] = [

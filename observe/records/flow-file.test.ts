@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type api, silentLog } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { toHubbleFlow } from '../hubble/flow.ts';
@@ -28,13 +28,10 @@ function lineAt(length: number): string {
 }
 
 function setUp(t: TestContext, limitBytes = 100e6, lostBefore = () => 0) {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-flows-'));
+  const folder = temporaryFolder();
   const path = join(folder, 'flows.jsonl');
   const file = new FlowFile({ path, limitBytes, lostBefore, log: silentLog });
-  t.after(async () => {
-    await file.close();
-    rmSync(folder, { recursive: true });
-  });
+  t.after(() => file.close());
   let next = 0;
   const add = (count: number): void => {
     for (let left = count; left > 0; left--) file.add(flowAt(next++));

@@ -2,8 +2,8 @@
  * Reference model of Kubernetes NetworkPolicy: evaluates the policy objects directly, without weir's rules. Also
  * generates random policies and pods, with few labels so that policies often match.
  */
-import { BlockList, isIPv6 } from 'node:net';
 import * as fc from '../../base/core/random.test-support.ts';
+import { contains } from '../../base/core/ranges.test-support.ts';
 
 export interface Pod {
   namespace: string;
@@ -123,15 +123,6 @@ function isPort(
   if (port === undefined) return true;
   const first = port === 'http' ? 80 : Number(port);
   return traffic.port >= first && traffic.port <= (endPort ?? first);
-}
-
-function contains(cidr: string, address: string): boolean {
-  const [base = '', length = ''] = cidr.split('/');
-  if (isIPv6(base) !== isIPv6(address)) return false;
-  const family = isIPv6(base) ? 'ipv6' : 'ipv4';
-  const list = new BlockList();
-  list.addSubnet(base, Number(length), family);
-  return list.check(address, family);
 }
 
 const NAMESPACES = ['front', 'back'];

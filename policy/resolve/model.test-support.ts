@@ -2,7 +2,8 @@
  * Reference model of policy verdicts: evaluates the rules one by one for a single packet. It does not use map entries,
  * prefixes or identities, and imports only types from the code under test.
  */
-import { BlockList, isIPv6 } from 'node:net';
+import { isIPv6 } from 'node:net';
+import { contains } from '../../base/core/ranges.test-support.ts';
 import { isNameOf } from '../requests/random-requests.test-support.ts';
 import { isPublicAddress } from './public-address.ts';
 import type { CidrRange, EgressItem, IcmpRule, IngressItem, LabelSelector, PortRule, Rule } from '../rule.ts';
@@ -291,15 +292,6 @@ function isEntity(entity: string, peer: ModelPeer): boolean {
   if (entity === 'world-ipv6') return peer.kind === 'address' && isIPv6(peer.address);
   if (entity === 'internet') return isOnInternet(peer);
   return entity === name;
-}
-
-function contains(cidr: string, address: string): boolean {
-  const [base = '', length = isIPv6(base) ? '128' : '32'] = cidr.split('/');
-  if (isIPv6(base) !== isIPv6(address)) return false;
-  const family = isIPv6(base) ? 'ipv6' : 'ipv4';
-  const list = new BlockList();
-  list.addSubnet(base, Number(length), family);
-  return list.check(address, family);
 }
 
 const NUMBERS: Record<string, number> = { TCP: 6, UDP: 17, SCTP: 132 };

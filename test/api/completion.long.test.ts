@@ -1,10 +1,10 @@
 /** Presses Tab in real shells on a terminal, with the scripts in the places from which each shell loads them by itself. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { withCommands } from '../../base/command/fake-agent.test-support.ts';
 import { installedPath } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
@@ -48,7 +48,7 @@ const ANSWERS = {
 for (const [shell, [script, startFile, start, command]] of Object.entries(SHELLS))
   test(`${shell} completes commands, options, values, names and files`, async (t) => {
     await using agent = await withCommands().fakeAgent(ANSWERS);
-    const home = mkdtempSync(join(tmpdir(), 'weir-shell-'));
+    const home = temporaryFolder();
     const put = (path: string, text: string): void => {
       mkdirSync(dirname(join(home, path)), { recursive: true });
       writeFileSync(join(home, path), text, { mode: 0o755 });
@@ -63,10 +63,7 @@ for (const [shell, [script, startFile, start, command]] of Object.entries(SHELLS
     const PATH = `${home}/bin:${process.env['PATH']}:${peer('shells')}/bin`;
     const env = { HOME: home, PATH, TERM: 'xterm', WEIR_SOCK: agent.socket };
     const terminal = spawn('script', ['-qec', `exec ${command}`, '/dev/null'], { cwd: home, env });
-    t.after(() => {
-      terminal.kill('SIGKILL');
-      rmSync(home, { recursive: true, maxRetries: 5 });
-    });
+    t.after(() => terminal.kill('SIGKILL'));
     let screen = '';
     terminal.stdout.on('data', (chunk) => (screen += String(chunk)));
     await eventually(() => assert.ok(screen.includes(PROMPT), screen));

@@ -1,10 +1,10 @@
 /** Tests scripts/fetch in a copy with its own table, whose only source is a recipe that needs no network. */
 import assert from 'node:assert/strict';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, test } from 'node:test';
+import { beforeEach, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { attempt, type Result } from '../lab/run.ts';
 
 const SCRIPTS = fileURLToPath(new URL('../../../scripts', import.meta.url));
@@ -18,12 +18,11 @@ const RECIPE = `from_words() {
 let root: string;
 
 beforeEach(() => {
-  root = mkdtempSync(join(tmpdir(), 'weir-peers-'));
+  root = temporaryFolder();
   for (const folder of ['test', 'scripts/peers']) mkdirSync(join(root, folder), { recursive: true });
   for (const name of ['fetch', 'lib/say.sh']) cpSync(join(SCRIPTS, name), join(root, 'scripts', name));
   writeFileSync(join(root, 'scripts/peers/words.sh'), RECIPE);
 });
-afterEach(() => rmSync(root, { recursive: true }));
 
 const setTable = (...lines: string[]): void => writeFileSync(join(root, 'test/peers.txt'), lines.join('\n'));
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');

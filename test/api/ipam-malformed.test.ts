@@ -4,11 +4,10 @@ import assert from 'node:assert/strict';
 import { Agent, createServer, request } from 'node:http';
 import type { Server } from 'node:http';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import * as fc from 'fast-check';
 import { pluginListener, silentLog } from '../../base/core/index.ts';
 import { Ipam, createIpamDriver } from '../../ipam/index.ts';
@@ -16,8 +15,7 @@ import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import type { Entry } from '../../base/kvstore/index.ts';
 import { runs } from '../support/runs.ts';
 
-const root = mkdtempSync(path.join(tmpdir(), 'weir-malformed-'));
-process.on('exit', () => rmSync(root, { recursive: true }));
+const root = temporaryFolder();
 let made = 0;
 
 interface Answer {

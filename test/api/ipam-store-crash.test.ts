@@ -5,10 +5,10 @@ import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
 import { sized } from '../../base/core/long.test-support.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
@@ -16,8 +16,7 @@ import { Random, SEED } from '../support/random.ts';
 
 const ROUNDS = sized(3, 3, 100);
 
-const root = mkdtempSync(path.join(tmpdir(), 'weir-crash-'));
-process.on('exit', () => rmSync(root, { recursive: true }));
+const root = temporaryFolder();
 const WRITER = fileURLToPath(new URL('ipam-store-writer.js', import.meta.url));
 
 /** Write number `n` of one of several concurrent writers. */

@@ -1,12 +1,12 @@
 /** The Kafka proxy between a namespace of clients and one of a broker. TPROXY rules stand in for the datapath. */
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { closeSync, readFileSync } from 'node:fs';
 import { createServer, Socket } from 'node:net';
 import type { Server } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog, Supervisor } from '../../base/core/index.ts';
 import {
   createNetworkNamespace,
@@ -29,7 +29,7 @@ export const CLIENT6 = 'fd01::2';
 type Place = 'client0' | 'client1' | 'proxy' | 'broker';
 
 export class KafkaRig implements AsyncDisposable {
-  readonly folder = mkdtempSync(join(tmpdir(), 'weir-kafka-'));
+  readonly folder = temporaryFolder();
   readonly records: RequestRecord[] = [];
   lost = 0;
   engine: Engine;
@@ -144,7 +144,6 @@ export class KafkaRig implements AsyncDisposable {
     }
     await Promise.all([this.engine.stop(), ...this.#children.map(exitCode)]);
     for (const fd of Object.values(this.#namespaces)) closeSync(fd);
-    rmSync(this.folder, { recursive: true });
   }
 
   #keep(socket: Socket): Socket {

@@ -1,12 +1,12 @@
 /** Runs the page's subsystem with the agent's router and the real child process. Stand-ins answer the other routes. */
 // past the index: the agent has none, and the test needs its router without a datapath
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { type IncomingMessage, request, type ServerResponse } from 'node:http';
 import { request as requestWithTls, type RequestOptions } from 'node:https';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { createRouter } from '../../agent/api/router.ts';
 import { type Ran, withCommands } from '../../base/command/fake-agent.test-support.ts';
 import {
@@ -68,7 +68,7 @@ export function cookieOf({ headers }: Answer): string {
 
 export class PageHost implements AsyncDisposable {
   /** Only root can enter it. */
-  readonly folder = mkdtempSync(join(tmpdir(), 'weir-page-'));
+  readonly folder = temporaryFolder();
   /** The calls that have reached a stand-in. */
   readonly calls: { operation: string; query: object; user: string | undefined }[] = [];
   readonly audited: Record<string, unknown>[] = [];
@@ -134,7 +134,6 @@ export class PageHost implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#stop();
-    rmSync(this.folder, { recursive: true });
   }
 
   async #stop(): Promise<void> {

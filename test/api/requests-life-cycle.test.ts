@@ -50,7 +50,7 @@ function setUp(context: TestContext) {
     for (const each of all) await each.close();
     await stopProxyProcess(folder);
   });
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   const [supervisor, log, hung] = [new ManualSupervisor(), recordingLog(), new Set<number | undefined>()];
   /** Returns the proxy of a new agent. */
   const open = (options: Partial<ProxyProcessOptions> = {}): ProxyProcess => {

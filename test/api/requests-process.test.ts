@@ -1,21 +1,12 @@
 /** What only HAProxy has: its process and its limits. test/conformance has the tests for every engine. */
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type ServerResponse } from 'node:http';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { findHaproxy, stopProxyProcess } from '../../features/l7/index.ts';
 import { enterOwnNamespace } from '../packets/own-namespace.ts';
 import { isLong, longTest } from '../support/long.ts';
@@ -237,7 +228,7 @@ test('refuses HAProxy 3.3, and names the versions that work', () => {
 });
 
 test('a failed start has the alerts of HAProxy, whatever it prints after them', async () => {
-  const path = join(mkdtempSync(join(tmpdir(), 'weir-haproxy-')), 'haproxy');
+  const path = join(temporaryFolder(), 'haproxy');
   const lines = [
     '[NOTICE] (1) : version',
     '[ALERT]    (1) : config : a fault',
@@ -248,5 +239,4 @@ test('a failed start has the alerts of HAProxy, whatever it prints after them', 
   await rig.reopen({ find: () => ({ path, version: '9.9' }) });
   await assert.rejects(allow('/a'), { message: 'start the HTTP proxy: config : a fault' });
   await rig.reopen();
-  rmSync(dirname(path), { recursive: true });
 });

@@ -4,11 +4,10 @@
  */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { connect, type Server, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type Log, Supervisor } from '../../base/core/index.ts';
 import {
   FIRST_PORT,
@@ -71,7 +70,7 @@ function shell(script: string, sandbox?: Sandbox): void {
 
 /** The test's own namespace, which `enterOwnNamespace` has made, is that of the clients. */
 export class ProxyRig implements AsyncDisposable {
-  readonly folder = mkdtempSync(join(tmpdir(), 'weir-proxy-'));
+  readonly folder = temporaryFolder();
   readonly records: RequestRecord[] = [];
   lost = 0;
   engine: Engine;
@@ -152,7 +151,6 @@ export class ProxyRig implements AsyncDisposable {
     await stopProxyProcess(this.folder);
     shell('ip link delete eth0');
     for (const sandbox of [this.proxy, this.servers]) await sandbox[Symbol.asyncDispose]();
-    rmSync(this.folder, { recursive: true });
   }
 
   #own(socket: Socket): Socket {

@@ -1,11 +1,10 @@
 /** Tests what scripts/setup installs. No test changes this machine's packages. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { existsSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 
 const CHECKOUT = fileURLToPath(new URL('../../..', import.meta.url));
 const WITH_APT = { skip: !existsSync('/etc/debian_version') && 'the test uses apt' };
@@ -36,20 +35,16 @@ const SYSTEM = `
   lack node npm`;
 
 function inSystem(script: string): string {
-  const cwd = mkdtempSync(join(tmpdir(), 'weir-setup-'));
-  try {
-    const words = ['--mount', '--net', 'bash', '-ec', `exec 2>&1; ${SYSTEM}\n${script}`, CHECKOUT];
-    const env = {
-      PATH: '/usr/local/bin:/usr/sbin:/usr/bin',
-      OWN_PATH: process.env['PATH'],
-      SUDO_USER: 'nobody',
-    };
-    const { status, stdout } = spawnSync('unshare', words, { cwd, env, encoding: 'utf8' });
-    assert.equal(status, 0, stdout);
-    return stdout;
-  } finally {
-    rmSync(cwd, { recursive: true });
-  }
+  const cwd = temporaryFolder();
+  const words = ['--mount', '--net', 'bash', '-ec', `exec 2>&1; ${SYSTEM}\n${script}`, CHECKOUT];
+  const env = {
+    PATH: '/usr/local/bin:/usr/sbin:/usr/bin',
+    OWN_PATH: process.env['PATH'],
+    SUDO_USER: 'nobody',
+  };
+  const { status, stdout } = spawnSync('unshare', words, { cwd, env, encoding: 'utf8' });
+  assert.equal(status, 0, stdout);
+  return stdout;
 }
 
 /** Returns what setup has printed, and the installed packages. Setup itself ends early, because there is no npm. */

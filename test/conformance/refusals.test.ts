@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { execFile, execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { after, describe, test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { packets } from '../../features/l7/checker/bodies.test-support.ts';
 import { DeclaredRules, parseRequest } from '../../policy/index.ts';
 import { ENGINE, httpSide, portOf, ProxyRig, requestText, SERVER } from '../api/requests-rig.ts';
@@ -18,8 +18,8 @@ enterOwnNamespace();
 const [SLOT, SITE] = [2, 513];
 const rig = await ProxyRig.start([SLOT, SITE]);
 const clients = new Clients();
-const folder = mkdtempSync(join(tmpdir(), 'weir-refusals-'));
-after(() => (clients.close(), rmSync(folder, { recursive: true }), rig[Symbol.asyncDispose]()));
+const folder = temporaryFolder();
+after(() => (clients.close(), rig[Symbol.asyncDispose]()));
 await rig.reopen({ roots: () => world.root });
 
 const GIT = { cwd: folder, env: { PATH: process.env['PATH'], HOME: folder } };

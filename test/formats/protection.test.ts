@@ -5,10 +5,10 @@
  */
 // past the index: no entry exports the readers of this state
 import assert from 'node:assert/strict';
-import { cpSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import type { api } from '../../base/core/index.ts';
 import { Gate } from '../../features/bridges/gate.ts';
 import { Queue } from '../../features/notify/queue.ts';
@@ -19,9 +19,8 @@ import { call, Place } from '../kernel/place.ts';
 import { CHECKOUT } from '../lab/host.ts';
 
 await enterEmptyNamespace();
-const copy = mkdtempSync(join(tmpdir(), 'weir-formats-'));
+const copy = temporaryFolder();
 cpSync(join(CHECKOUT, 'test/formats/e5ac9604'), copy, { recursive: true });
-after(() => rmSync(copy, { recursive: true }));
 
 test('the agent keeps the protection, cuts, revisions and blocked domains of 0.5.0', async () => {
   await using place = new Place();

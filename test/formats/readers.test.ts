@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import test, { type TestContext } from 'node:test';
+import test from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
 import { openEmbeddedStore, type Store } from '../../base/kvstore/index.ts';
@@ -28,12 +28,8 @@ const sample = (name: string): string => readFileSync(join(SAMPLES, name), 'utf8
 const ON_BRIDGE = /^networks:\n {2}default:\n {4}driver: bridge\n$/m;
 
 /** Calls `read` with a copy of a release's store. */
-async function readStore<T>(
-  context: TestContext,
-  release: string,
-  read: (store: Store) => Promise<T>,
-): Promise<T> {
-  const file = join(temporaryFolder(context), 'store.json');
+async function readStore<T>(release: string, read: (store: Store) => Promise<T>): Promise<T> {
+  const file = join(temporaryFolder(), 'store.json');
   cpSync(join(SAMPLES, release, 'store'), file);
   cpSync(join(SAMPLES, release, 'store.journal'), `${file}.journal`);
   const store = await openEmbeddedStore({ file, log: silentLog });
@@ -43,8 +39,8 @@ async function readStore<T>(
 
 const projectFile = (path: string): string => path.replace('/srv', join(SAMPLES, 'a89f8675/projects'));
 
-test('the journal of a move that was killed in 0.4.0 leads back to the bridge', async (context) => {
-  const [move] = await readStore(context, 'a89f8675', (store) => new AdoptionRecords(store).moves());
+test('the journal of a move that was killed in 0.4.0 leads back to the bridge', async () => {
+  const [move] = await readStore('a89f8675', (store) => new AdoptionRecords(store).moves());
   const journal = JSON.parse(move!.journal) as Journal;
   assert.equal(journalId(journal), move!.id, 'the rollback deletes the record by this ID');
   assert.deepEqual(
@@ -64,8 +60,8 @@ test('the journal of a move that was killed in 0.4.0 leads back to the bridge', 
   assert.match(textAt('before', { ...change!, path: projectFile(change!.path) }) ?? '', ON_BRIDGE);
 });
 
-test('the driver and the rules that 0.4.0 has written into a Compose file are found, and can be removed', async (context) => {
-  const [[project], rules] = await readStore(context, 'a89f8675', (store) => {
+test('the driver and the rules that 0.4.0 has written into a Compose file are found, and can be removed', async () => {
+  const [[project], rules] = await readStore('a89f8675', (store) => {
     const records = new AdoptionRecords(store);
     return Promise.all([records.projects(), records.rules()]);
   });
@@ -80,8 +76,8 @@ test('the driver and the rules that 0.4.0 has written into a Compose file are fo
   assert.doesNotMatch(restored, /weir|labels/);
 });
 
-test('the allow of a running container of 0.3.0 is read', async (context) => {
-  const records = await readStore(context, 'c8f1c6d2', async (store) => {
+test('the allow of a running container of 0.3.0 is read', async () => {
+  const records = await readStore('c8f1c6d2', async (store) => {
     const table = new AllowTable(store);
     await table.load();
     return table.all();
@@ -116,8 +112,8 @@ test('the secrets of 0.3.0 and 0.4.0 have their values, users, commands and vari
   ]);
 });
 
-test('the configuration that `weir cni install` of 0.3.0 has written is removed with its folders', (context) => {
-  const folder = temporaryFolder(context);
+test('the configuration that `weir cni install` of 0.3.0 has written is removed with its folders', () => {
+  const folder = temporaryFolder();
   const path = join(folder, 'cni/net.d/90-weir-shop.conflist');
   cpSync(join(SAMPLES, 'c8f1c6d2/cni/90-weir-shop.conflist'), path);
   writeFileSync(join(folder, 'cni-files'), sample('c8f1c6d2/cni/cni-files').replaceAll('/srv', folder));

@@ -40,7 +40,7 @@ class Host {
   constructor(context: TestContext) {
     for (const name of ['eth0', 'eth1']) addDevice(name);
     ip('address add 10.1.0.1/24 dev eth0', `route add default via ${GATEWAY}`);
-    this.stateDir = temporaryFolder(context);
+    this.stateDir = temporaryFolder();
     context.after(async () => {
       await this.stop();
       ip('link delete eth0', 'link delete eth1');

@@ -339,7 +339,7 @@ test("Docker's records are those of the running dockerd, and each write of its d
   const state = new DockerState(() => writes++);
   assert.equal(state.read(), undefined);
   // The data folder is found by the name of a process in this network namespace, and by a file that it has open.
-  const folder = new FakeDockerFolder(t);
+  const folder = new FakeDockerFolder();
   const database = `${folder.path}/network/files/local-kv.db`;
   folder.write('volumes/metadata.db', '');
   symlinkSync('/bin/sleep', `${folder.path}/dockerd`);

@@ -1,10 +1,10 @@
 /** What the resolver can still do with CAP_SYS_ADMIN, and the descriptors that it gets from the agent. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { closeSync, fstatSync, mkdtempSync, openSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { closeSync, fstatSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { DescriptorSocket, KernelError } from '../../base/kernel/index.ts';
 
 const KERNEL = new URL('../../base/kernel/index.js', import.meta.url).href;
@@ -35,13 +35,12 @@ test('a confined process enters network namespaces, but creates none, nor a map,
 });
 
 test('descriptors arrive in the order and in the groups in which they were sent', (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-descriptors-'));
+  const folder = temporaryFolder();
   const listener = DescriptorSocket.listen(join(folder, 'socket'));
   const [sender, receiver] = [DescriptorSocket.connect(join(folder, 'socket')), listener.accept()!];
   const files = ['a', 'b', 'c'].map((name) => openSync(join(folder, name), 'w'));
-  context.after(() => {
+  context.after(async () => {
     for (const socket of [listener, sender, receiver]) socket.close();
-    rmSync(folder, { recursive: true });
   });
   sender.send(files.slice(0, 1));
   sender.send(files.slice(1));

@@ -5,18 +5,10 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import {
-  appendFileSync,
-  copyFileSync,
-  mkdirSync,
-  mkdtempSync,
-  openSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, copyFileSync, mkdirSync, openSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 
 export interface Member {
   endpointId: string;
@@ -37,7 +29,7 @@ const sandboxId = ({ name }: Member): string => createHash('sha256').update(`san
 
 /** The process must have a mount namespace of its own. */
 export class CrowdDocker implements AsyncDisposable {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'weir-dockerd-'));
+  readonly #folder = temporaryFolder();
   readonly #process: ChildProcess;
 
   constructor() {
@@ -84,7 +76,6 @@ export class CrowdDocker implements AsyncDisposable {
     await once(this.#process, 'exit');
     await sh('find "$1/netns" -type f ! -name .keep -exec umount --no-canonicalize {} +', this.#folder);
     await sh('find "$1" -maxdepth 3 -name merged -exec umount --no-canonicalize {} +', this.#folder);
-    rmSync(this.#folder, { recursive: true });
   }
 
   #describe(member: Member, network: string, pid: number): void {

@@ -1,12 +1,12 @@
 /** The datapath and changes of the host: uplinks, other programs, deleted routes, memory usage and cleanup. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { mapSizesFor } from '../../bpf/index.ts';
 import { containerRoutes, tearDownHost } from '../../network/datapath/index.ts';
@@ -346,7 +346,7 @@ function cleanUp(bpffs: string, folder: string): { status: number | null; stderr
 
 test('cleanup restores the host and keeps other reserved ports, and refuses while an agent runs', async () => {
   using bpffs = scratchBpffs();
-  const folder = mkdtempSync(join(tmpdir(), 'weir-cleanup-'));
+  const folder = temporaryFolder();
   const done = { status: 0, stderr: '' };
   assert.deepEqual(cleanUp(bpffs.path, folder), done, 'state of earlier tests');
   writeSysctl(RESERVED_PORTS, '22,60999');
@@ -366,5 +366,4 @@ test('cleanup restores the host and keeps other reserved ports, and refuses whil
   assert.ok(!existsSync(join(bpffs.path, 'weir')));
   assert.deepEqual(cleanUp(bpffs.path, folder), done);
   await netlink.deleteLink(index);
-  rmSync(folder, { recursive: true });
 });

@@ -1,10 +1,9 @@
 /** The encryption of one host, with real WireGuard devices. It has no datapath, and its tasks run when a test says so. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Listeners, monotonicClock, silentLog, type Supervisor } from '../../base/core/index.ts';
 import { sketchOf } from '../../base/core/sketch.test-support.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
@@ -53,7 +52,7 @@ export async function deleteDevice(netlink: Netlink, name: string): Promise<void
 }
 
 export class EncryptedHost {
-  readonly folder = mkdtempSync(join(tmpdir(), 'weir-encryption-'));
+  readonly folder = temporaryFolder();
   readonly keyFolder = join(this.folder, 'keys');
   readonly local = memoryStore();
   /** The index of each device that has the program, by name. */
@@ -107,7 +106,6 @@ export class EncryptedHost {
         await deleteDevice(netlink, name);
       await host.encryption.close();
       await host.shared.close();
-      rmSync(host.folder, { recursive: true });
     });
     await host.restore();
     host.encryption.serve();

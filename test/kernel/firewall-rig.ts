@@ -1,10 +1,8 @@
 /** A host firewall in the kernel, and real packets for it. The test must be in a network namespace of its own. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { after, afterEach, before, beforeEach } from 'node:test';
+import { afterEach, before, beforeEach } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog, Supervisor } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { readChains } from '../../base/kernel/index.ts';
@@ -82,7 +80,7 @@ export function passing(packets: Packet[]): Promise<boolean[]> {
 /** Gives each test of the suite a firewall without rules. */
 export function useFirewall(): void {
   before(() => {
-    stateDir = mkdtempSync(join(tmpdir(), 'weir-firewall-'));
+    stateDir = temporaryFolder();
     startProbe();
     addDevice('eth0');
     ip('address add 192.0.2.7/24 dev eth0', 'address add 2001:db8::7/64 dev eth0 nodad');
@@ -97,5 +95,4 @@ export function useFirewall(): void {
     await firewall.setMode('enforce');
     await firewall.close();
   });
-  after(() => rmSync(stateDir, { recursive: true }));
 }

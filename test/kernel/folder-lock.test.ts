@@ -1,10 +1,8 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import test from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { lockFolder } from '../../base/kernel/index.ts';
 import { scratchBpffs } from './scratch.ts';
 
@@ -20,7 +18,7 @@ test('only one process can lock a folder, also in a bpffs', () => {
 });
 
 test('the lock of a killed process is released', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-lock-'));
+  const folder = temporaryFolder();
   const kernel = new URL('../../base/kernel/index.js', import.meta.url).href;
   const code = `import { lockFolder } from '${kernel}'; console.log(lockFolder(process.argv[1]) !== undefined); setInterval(() => {}, 1000);`;
   const holder = spawn(process.execPath, ['--input-type=module', '-e', code, folder]);
@@ -34,7 +32,6 @@ test('the lock of a killed process is released', async () => {
     assert.ok(mine);
   } finally {
     holder.kill('SIGKILL');
-    rmSync(folder, { recursive: true });
   }
 });
 

@@ -3,10 +3,10 @@
  * it into force.
  */
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { Conversion, DatapathObject } from '../../bpf/index.ts';
 import { BpfMap } from '../../base/kernel/index.ts';
 import { CLANG } from '../support/clang.ts';
@@ -23,33 +23,29 @@ const NOT_COPIED = ['weir_share'];
 
 /** Returns the compiled object of the former version. */
 export function formerObject(): Buffer {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-former-'));
-  try {
-    cpSync(SOURCE, folder, { recursive: true });
-    const headers = readdirSync(folder, { recursive: true, encoding: 'utf8' })
-      .filter((name) => name.endsWith('.h'))
-      .map((name) => join(folder, name));
-    for (const [struct, fields] of Object.entries(FORMER_FIELDS)) {
-      const path = headers.find((header) => readFileSync(header, 'utf8').includes(`\n${struct}`));
-      if (path === undefined) throw new Error(`no header has ${struct}`);
-      const text = readFileSync(path, 'utf8');
-      writeFileSync(path, text.replace(struct, `${struct}\n${fields}`));
-    }
-    const output = join(folder, 'former.o');
-    const triplet = process.arch === 'arm64' ? 'aarch64-linux-gnu' : 'x86_64-linux-gnu';
-    const flags = ['-O2', '-g', '-target', 'bpf', '-mcpu=v2', `-I/usr/include/${triplet}`];
-    const { status, stderr } = spawnSync(
-      CLANG,
-      [...flags, '-c', join(folder, 'datapath.bpf.c'), '-o', output],
-      {
-        encoding: 'utf8',
-      },
-    );
-    if (status !== 0) throw new Error(stderr);
-    return readFileSync(output);
-  } finally {
-    rmSync(folder, { recursive: true });
+  const folder = temporaryFolder();
+  cpSync(SOURCE, folder, { recursive: true });
+  const headers = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.h'))
+    .map((name) => join(folder, name));
+  for (const [struct, fields] of Object.entries(FORMER_FIELDS)) {
+    const path = headers.find((header) => readFileSync(header, 'utf8').includes(`\n${struct}`));
+    if (path === undefined) throw new Error(`no header has ${struct}`);
+    const text = readFileSync(path, 'utf8');
+    writeFileSync(path, text.replace(struct, `${struct}\n${fields}`));
   }
+  const output = join(folder, 'former.o');
+  const triplet = process.arch === 'arm64' ? 'aarch64-linux-gnu' : 'x86_64-linux-gnu';
+  const flags = ['-O2', '-g', '-target', 'bpf', '-mcpu=v2', `-I/usr/include/${triplet}`];
+  const { status, stderr } = spawnSync(
+    CLANG,
+    [...flags, '-c', join(folder, 'datapath.bpf.c'), '-o', output],
+    {
+      encoding: 'utf8',
+    },
+  );
+  if (status !== 0) throw new Error(stderr);
+  return readFileSync(output);
 }
 
 /** What makes the maps of a former version differ: its object, or its sizes. */

@@ -1,11 +1,10 @@
 /** Idle TCP connections between two sandboxes, held by the program idle.c. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import type { Sandbox } from './sandbox.ts';
 
 const SOURCE = fileURLToPath(new URL('../../../test/kernel/idle.c', import.meta.url));
@@ -17,8 +16,8 @@ export interface Route {
   port: number;
 }
 
-export class IdleConnections implements Disposable {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'weir-idle-'));
+export class IdleConnections {
+  readonly #folder = temporaryFolder();
   readonly #program = join(this.#folder, 'idle');
   readonly #checks: (() => Promise<number>)[] = [];
 
@@ -45,9 +44,5 @@ export class IdleConnections implements Disposable {
     let sum = 0;
     for (const check of this.#checks.splice(0)) sum += await check();
     return sum;
-  }
-
-  [Symbol.dispose](): void {
-    rmSync(this.#folder, { recursive: true });
   }
 }

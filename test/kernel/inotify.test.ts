@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'node:test';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 
 const DRIVER = fileURLToPath(new URL('../../driver/index.js', import.meta.url));
 /** Subscribes to Docker's events twice, prints each event, and checks that the limit is active. */
@@ -27,7 +27,7 @@ const AFTER_MAPPING = 'echo && read -r _ && exec sh -c "$0" sh "$@"';
 const LIMITED = 'echo 0 >/proc/sys/user/max_inotify_instances && exec "$@"';
 
 test("receives Docker's events without inotify and leaves no connection open", async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-inotify-'));
+  const folder = temporaryFolder();
   const socket = join(folder, 'docker.sock');
   const server = createServer((_request, response) => {
     response.end(`${JSON.stringify({ Type: 'network', Action: 'create', Actor: { ID: 'n1' } })}\n`);
@@ -49,6 +49,5 @@ test("receives Docker's events without inotify and leaves no connection open", a
     assert.equal(count, 0);
   } finally {
     server.close();
-    rmSync(folder, { recursive: true });
   }
 });

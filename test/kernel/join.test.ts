@@ -2,13 +2,12 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test, type TestContext } from 'node:test';
+import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
-import { openEmbeddedStore } from '../../base/kvstore/index.ts';
+import { temporaryStore } from '../../base/kvstore/embedded/files.test-support.ts';
 import {
   createToken,
   keepAuthority,
@@ -29,12 +28,8 @@ const LAN = `link set lo up
   link set eth1 up\n`;
 execFileSync('ip', ['-batch', '-'], { input: LAN });
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-join-'));
-const store = await openEmbeddedStore({ file: join(folder, 'shared.json'), log: silentLog });
-after(async () => {
-  await store.close();
-  rmSync(folder, { recursive: true });
-});
+const folder = temporaryFolder();
+const store = await temporaryStore();
 const { createAuthority, createHostPair } = await loadSigning();
 const [ours, foreign] = [await createAuthority('shop'), await createAuthority('shop')];
 await keepAuthority(store, ours);

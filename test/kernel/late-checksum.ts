@@ -1,8 +1,7 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 
 const SOURCE = fileURLToPath(new URL('../../../test/lab/late-checksum.c', import.meta.url));
 let program: string | undefined;
@@ -10,8 +9,7 @@ let program: string | undefined;
 /** Returns the path of the program that sends a datagram whose checksum is written over its port. Compiles it once. */
 export function lateChecksum(): string {
   if (program !== undefined) return program;
-  const folder = mkdtempSync(join(tmpdir(), 'weir-checksum-'));
-  process.on('exit', () => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder();
   program = join(folder, 'late-checksum');
   execFileSync('gcc', ['-O2', '-o', program, SOURCE]);
   return program;

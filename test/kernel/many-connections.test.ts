@@ -70,7 +70,7 @@ test('status and log name a container whose share is nearly full, until its conn
   const warnings: string[] = [];
   const log = { ...silentLog, warn: (message: string) => void warnings.push(message) };
   await using host = await openHost({ log, mapSizes: { weir_ct: 1000 } });
-  using idle = new IdleConnections();
+  const idle = new IdleConnections();
   const { connectionLimits, conntrack } = host.datapath();
   const status = async () => datapathChecks(host.datapath())['maps']!();
   await idle.open({ from: host.web, to: host.db, address: DB_ADDRESS, port: 7000 }, 400);
@@ -93,7 +93,7 @@ longTest(
   `${(20 * PER_PORT).toLocaleString('en')} idle connections of one container all continue, also after a sweep and a migration`,
   async () => {
     await using host = await openHost({ mapSizes: mapSizesFor({}, { memory: 2 ** 33, conntrackMax: 0 }) });
-    using idle = new IdleConnections();
+    const idle = new IdleConnections();
     for (let port = 7000; port < 7010; port++) {
       await idle.open({ from: host.web, to: host.db, address: DB_ADDRESS, port }, PER_PORT);
       await idle.open({ from: host.web, to: host.world, address: WORLD, port }, PER_PORT);

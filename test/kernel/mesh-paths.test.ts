@@ -64,7 +64,7 @@ function lonelyHost(datapath: MeshOptions['datapath'], folder: string): MeshOpti
 test('finding the paths, telling the services and writing the paths each have a turn of the event loop', async (context) => {
   using bpffs = loadedBpffs();
   const datapath = rig.openDatapath(bpffs.path);
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   const events: string[] = [];
   const note = (step: string): void => {
     events.push(step);

@@ -1,11 +1,8 @@
 /** The subsystem of networks, which reads the routes of its host, in an empty namespace. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { Listeners, parseCidr, silentLog } from '../../base/core/index.ts';
-import { openEmbeddedStore } from '../../base/kvstore/index.ts';
+import { Listeners, parseCidr } from '../../base/core/index.ts';
+import { temporaryStore } from '../../base/kvstore/embedded/files.test-support.ts';
 import { memoryStore } from '../../base/kvstore/memory-store.test-support.ts';
 import type { NetworkOptions } from '../../network/endpoint/index.ts';
 import { networksSubsystem } from '../../network/feature.ts';
@@ -51,9 +48,7 @@ test("a new network is checked against the range of the mesh, unless it is a cop
 
 test("containers get addresses of this host's slice only on networks that span hosts without a swarm", async (t) => {
   const slices = { of: (subnet: string) => [parseCidr(subnet.replace('.0/24', '.128/26'))] };
-  const folder = mkdtempSync(join(tmpdir(), 'weir-networks-'));
-  const store = await openEmbeddedStore({ file: join(folder, 'store.json'), log: silentLog });
-  t.after(() => store.close().then(() => rmSync(folder, { recursive: true })));
+  const store = await temporaryStore();
   const { ipam, create } = await open(t, { store, cluster: { slices, nodes: { others: () => [] } } });
   const kinds: Partial<NetworkOptions>[] = [{ isSpanned: true }, {}, { isSpanned: true, isOfSwarm: true }];
   const isInSlice: boolean[] = [];

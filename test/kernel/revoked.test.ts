@@ -58,7 +58,7 @@ function expireAll({ object }: Datapath): void {
 
 test('the server cannot reopen a revoked connection after its client has spoofed a reset', async (t) => {
   using bpffs = loadedBpffs();
-  const folder = temporaryFolder(t);
+  const folder = temporaryFolder();
   const probe = compileProbe(folder);
   const datapath = await rig.startDatapath(bpffs.path);
   // The periodic sweep would delete the entry that this test lets expire. Without an entry, the server's segments count

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { type api, silentLog, type Subsystem } from '../../base/core/index.ts';
 import { until } from '../../base/core/wait.test-support.ts';
 import { inNetworkNamespace, Netlink, openServer, startConnecting } from '../../base/kernel/index.ts';
@@ -32,11 +32,7 @@ const RULES = parsePolicy(
   'rules.json',
 );
 
-const [bpffs, netlink, runDir] = [
-  loadedBpffs(),
-  Netlink.open(),
-  mkdtempSync(join(tmpdir(), 'weir-upstream-')),
-];
+const [bpffs, netlink, runDir] = [loadedBpffs(), Netlink.open(), temporaryFolder()];
 const [folder, file] = [join(runDir, 'proxy/connector'), join(runDir, 'login')];
 netlink.setLinkUp(netlink.link('lo')!.index);
 const datapath = await rig.startDatapath(bpffs.path, { nativeCidrs: [RANGE] });
@@ -65,7 +61,6 @@ after(async () => {
   await datapath.close();
   bpffs[Symbol.dispose]();
   netlink.close();
-  rmSync(runDir, { recursive: true });
 });
 
 async function container(index: number): Promise<Sandbox> {

@@ -1,10 +1,10 @@
 /** Devices of wireguard-go, which outlives the agent and its own program file. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 // past the index: no other part looks for the process of a device
 import {
   compareWireguardPrograms,
@@ -14,11 +14,8 @@ import { keyIn, openDevice, readDevice, setKey, setPeers } from '../../features/
 import { deleteDevice, enterWireguardNamespace, wireguardNames } from './encryption-rig.ts';
 
 const netlink = enterWireguardNamespace();
-const folder = mkdtempSync(join(tmpdir(), 'weir-wireguard-go-'));
-after(() => {
-  netlink.close();
-  rmSync(folder, { recursive: true });
-});
+const folder = temporaryFolder();
+after(() => netlink.close());
 const { signal } = new AbortController();
 const OBJECT = { attach: async () => {} };
 const [DEVICE, OTHER] = ['weir-wg1', 'weir-wg0'];

@@ -7,7 +7,7 @@ import { peer } from '../support/peers.ts';
 import { composeAt, serves, Stack } from './adopt-lab.ts';
 import { statusOf } from './api.ts';
 import { importLabImage, reaches } from './containers.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 
 const RICH = `labels: { z: 'a<b&$$c', '10': x, '9': y }, attachable: true, driver_opts: { com.docker.network.driver.mtu: 1400 }, ipam: { config: [{ subnet: 10.77.0.0/24 }] }`;
@@ -15,7 +15,7 @@ const file = (...fields: string[]): string =>
   `services:\n  web:\n    ${serves('web')}\nnetworks:\n  default: { ${fields.join(', ')} }\n`;
 
 const shared = lab(
-  () => LabHost.start({ name: 'changes', prefersNewDockerd: true }),
+  { name: 'changes', prefersNewDockerd: true },
   async (host) => void (await Promise.all([importLabImage(host), host.agent()])),
 );
 

@@ -8,7 +8,7 @@ import { eventually } from '../../base/core/wait.test-support.ts';
 import { containersOf, serves, Stack } from './adopt-lab.ts';
 import { callApi, statusOf } from './api.ts';
 import { importLabImage } from './containers.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 
 const COMPOSE = `services:
@@ -77,15 +77,12 @@ async function assertWorks(host: LabHost): Promise<void> {
 for (const prefersNewDockerd of [true, false])
   describe(prefersNewDockerd ? 'Docker 28' : "this machine's Docker", () => {
     let stack: Stack;
-    const { test } = lab(
-      () => LabHost.start({ name: 'comeback', prefersNewDockerd }),
-      async (host) => {
-        await Promise.all([importLabImage(host), host.agent()]);
-        stack = new Stack(host, 'shop', { 'compose.yaml': COMPOSE });
-        await stack.compose('up', '-d');
-        await stack.weir('adopt', '--yes');
-      },
-    );
+    const { test } = lab({ name: 'comeback', prefersNewDockerd }, async (host) => {
+      await Promise.all([importLabImage(host), host.agent()]);
+      stack = new Stack(host, 'shop', { 'compose.yaml': COMPOSE });
+      await stack.compose('up', '-d');
+      await stack.weir('adopt', '--yes');
+    });
 
     for (const [title, happen] of Object.entries(EVENTS))
       test(`an adopted stack runs again after ${title}`, async (host) => {

@@ -8,7 +8,7 @@ import { peer } from '../support/peers.ts';
 import { addressesOf, composeAt, containersOf, driversOf, serves, settingsOf, Stack } from './adopt-lab.ts';
 import { statusOf } from './api.ts';
 import { CURL_RETRY, importLabImage, remove } from './containers.ts';
-import { LabHost, WEIR } from './host.ts';
+import { type LabHost, WEIR } from './host.ts';
 import { lab } from './lab-test.ts';
 import { exitCode, until } from './run.ts';
 
@@ -93,13 +93,10 @@ async function tryShape(host: LabHost, stack: Stack, { files, flags = [] }: Shap
 
 export function testShapes(prefersNewDockerd: boolean): void {
   describe(prefersNewDockerd ? 'Docker 28' : "this machine's Docker", () => {
-    const { test } = lab(
-      () => LabHost.start({ name: 'shapes', prefersNewDockerd }),
-      async (host) => {
-        await host.run(['ip', 'link', 'add', 'lan0', 'up', 'type', 'veth', 'peer', 'name', 'lan1']);
-        await Promise.all([importLabImage(host), host.agent()]);
-      },
-    );
+    const { test } = lab({ name: 'shapes', prefersNewDockerd }, async (host) => {
+      await host.run(['ip', 'link', 'add', 'lan0', 'up', 'type', 'veth', 'peer', 'name', 'lan1']);
+      await Promise.all([importLabImage(host), host.agent()]);
+    });
     const clean = async (host: LabHost): Promise<void> => {
       await remove(host);
       await host.docker('network', 'prune', '-f');

@@ -4,7 +4,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { AgentProcess } from './agent-process.ts';
 import { IMAGE, importLabImage } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 
 const RESTARTS = 20;
@@ -12,10 +11,7 @@ const PAUSE_MS = 2_000;
 /** dockerd gives up if the agent is down at each of its five attempts. */
 const GAVE_UP = /dial unix/;
 
-const restarts = lab(
-  () => LabHost.start({ name: 'restarts' }),
-  (host) => importLabImage(host),
-);
+const restarts = lab({ name: 'restarts' }, (host) => importLabImage(host));
 
 /** Stops an agent as on an overloaded host: calls pile up, and it then gets little CPU time. */
 async function stopStarved(agent: AgentProcess): Promise<void> {

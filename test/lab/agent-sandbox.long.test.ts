@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { parse } from 'yaml';
 import { codeBlocksOf, runStep, type Step, stepsOf } from './document-steps.ts';
 import { DRIVER, DRIVERS } from './driver.ts';
-import { CHECKOUT, LabHost } from './host.ts';
+import { CHECKOUT, type LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { until } from './run.ts';
 
@@ -93,16 +93,13 @@ async function expectAnswers(host: LabHost): Promise<void> {
 }
 
 const readme = sections();
-const sandbox = lab(
-  () => LabHost.start({ name: 'agent-sandbox' }),
-  async (host) => {
-    copyExample(host);
-    await host.run([join(CHECKOUT, 'scripts/demo-image')]);
-    await host.agent();
-    await runSteps(host, readme.get('Start'));
-    await host.docker('network', 'create', ...DRIVERS, 'clients');
-  },
-);
+const sandbox = lab({ name: 'agent-sandbox' }, async (host) => {
+  copyExample(host);
+  await host.run([join(CHECKOUT, 'scripts/demo-image')]);
+  await host.agent();
+  await runSteps(host, readme.get('Start'));
+  await host.docker('network', 'create', ...DRIVERS, 'clients');
+});
 
 sandbox.test('the commands of the example have the documented output', async (host) => {
   for (const heading of ['One command', 'With Compose', 'The key', 'HTTPS rules', 'What happened'])

@@ -1,9 +1,9 @@
 /** Tests the archive and the RPM on a booted machine that has only systemd and Docker. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { peer } from '../support/peers.ts';
 import { assertRemovalRefused } from './adopt-lab.ts';
@@ -39,13 +39,12 @@ const FORMS = [
 ] as const;
 type Form = (typeof FORMS)[number];
 
-const release = mkdtempSync(join(tmpdir(), 'weir-forms-'));
+const release = temporaryFolder();
 let machine: BootedMachine;
 
 before(async () => {
   for (const { name } of FORMS) await run([join(CHECKOUT, 'scripts/package'), `--${name}`, release], SLOW);
 });
-after(() => rmSync(release, { recursive: true }));
 
 function sh(text: string): Promise<string> {
   return machine.run(['sh', '-ec', `${PATH}; ${text}`], SLOW);

@@ -54,6 +54,11 @@ export function statusOf(host: AgentHost): Promise<api.Status> {
   return callApi<api.Status>(host, '/v1/status');
 }
 
+/** Returns one line of the status. */
+export async function componentOf(host: AgentHost, name: string): Promise<api.Component | undefined> {
+  return (await statusOf(host)).components[name];
+}
+
 export function servicesOf(host: AgentHost): Promise<api.Service[]> {
   return callApi<api.Service[]>(host, '/v1/services');
 }

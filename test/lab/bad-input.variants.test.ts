@@ -6,10 +6,11 @@ import assert from 'node:assert/strict';
 import { symlinkSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { join } from 'node:path';
+import { Random } from '../support/random.ts';
 import { IMAGE, importLabImage } from './containers.ts';
 import { callApi } from './api.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 
 const ROUNDS = 2_000;
@@ -20,31 +21,22 @@ interface Answer {
   text: string;
 }
 
-/** Pseudorandom numbers (mulberry32), so that every run sends the same requests. */
-function generator(seed: number): (below: number) => number {
-  let state = seed;
-  return (below) => {
-    state = (state + 0x6d2b79f5) | 0;
-    let t = Math.imul(state ^ (state >>> 15), 1 | state);
-    t = (t + Math.imul(t ^ (t >>> 7), 61 | t)) ^ t;
-    return ((t ^ (t >>> 14)) >>> 0) % below;
-  };
-}
-
 /** Returns an invalid body: malformed JSON, not an object, or an object whose values have wrong types. */
-function malformed(next: (below: number) => number, keys: string[]): string {
+function malformed(random: Random, keys: string[]): string {
   const wrong = ['null', '17', '[17]', 'true', '{"a":{}}', '"\\u0000"', '-1e309', '""'];
-  const value = (): string => wrong[next(wrong.length)] ?? '';
+  const value = (): string => wrong[random.below(wrong.length)] ?? '';
   const whole = `{${keys.map((key) => `"${key}":${value()}`).join(',')}}`;
-  switch (next(4)) {
+  switch (random.below(4)) {
     case 0:
-      return whole.slice(0, next(whole.length));
+      return whole.slice(0, random.below(whole.length));
     case 1:
       return value();
     case 2:
-      return `${whole}${'}'.repeat(1 + next(3))}`;
+      return `${whole}${'}'.repeat(1 + random.below(3))}`;
     default:
-      return Buffer.from(Array.from({ length: next(64) }, () => 128 + next(128))).toString('latin1');
+      return Buffer.from(Array.from({ length: random.below(64) }, () => 128 + random.below(128))).toString(
+        'latin1',
+      );
   }
 }
 
@@ -136,34 +128,31 @@ async function stateOf(host: LabHost): Promise<unknown> {
   return Promise.all(paths.map((path) => callApi(host, `/v1/${path}`)));
 }
 
-const badInput = lab(
-  () => LabHost.start({ name: 'badinput' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, 'net');
-    await host.docker(
-      'run',
-      '-d',
-      '--name',
-      'web',
-      '--network',
-      'net',
-      IMAGE,
-      'httpd',
-      '-f',
-      '-p',
-      '80',
-      '-h',
-      '/www',
-    );
-  },
-);
+const badInput = lab({ name: 'badinput' }, async (host) => {
+  await importLabImage(host);
+  await host.agent();
+  await host.docker('network', 'create', ...DRIVERS, 'net');
+  await host.docker(
+    'run',
+    '-d',
+    '--name',
+    'web',
+    '--network',
+    'net',
+    IMAGE,
+    'httpd',
+    '-f',
+    '-p',
+    '80',
+    '-h',
+    '/www',
+  );
+});
 
 badInput.test(
   'rejects two thousand malformed plugin calls in one line without changing anything',
   async (host) => {
-    const next = generator(1);
+    const random = new Random(1);
     const names = Object.keys(PLUGIN_CALLS);
     const before = await stateOf(host);
     const refusal = ({ text }: Answer): string =>
@@ -171,8 +160,8 @@ badInput.test(
     const socket = join(host.machine.folder, 'plugin.sock'); // the path inside a plugin is too long for a socket
     symlinkSync(`/proc/${host.machine.pid}/root${await host.pluginSocket()}`, socket);
     await flood(socket, refusal, () => {
-      const name = names[next(names.length)] ?? '';
-      return { method: 'POST', path: `/${name}`, body: malformed(next, PLUGIN_CALLS[name] ?? []) };
+      const name = names[random.below(names.length)] ?? '';
+      return { method: 'POST', path: `/${name}`, body: malformed(random, PLUGIN_CALLS[name] ?? []) };
     });
     assert.deepEqual(await stateOf(host), before);
   },
@@ -181,16 +170,16 @@ badInput.test(
 badInput.test(
   'rejects two thousand malformed API requests in one line without changing anything',
   async (host) => {
-    const next = generator(2);
+    const random = new Random(2);
     const before = await stateOf(host);
     const refusal = ({ status, text }: Answer): string =>
       status >= 400 && status < 500 ? (JSON.parse(text) as { message: string }).message : '';
     await flood(`/proc/${host.machine.pid}/root/run/weir/weir.sock`, refusal, () => {
-      const [method, path] = API_CALLS[next(API_CALLS.length)] ?? ['GET', '/'];
+      const [method, path] = API_CALLS[random.below(API_CALLS.length)] ?? ['GET', '/'];
       return {
         method,
         path,
-        body: malformed(next, ['files', 'replaceAll', 'source', 'destination', 'dports']),
+        body: malformed(random, ['files', 'replaceAll', 'source', 'destination', 'dports']),
       };
     });
     assert.deepEqual(await stateOf(host), before);

@@ -5,7 +5,7 @@ import { appendFileSync, cpSync, mkdirSync, rmSync, writeFileSync } from 'node:f
 import { join } from 'node:path';
 import type { api } from '../../base/core/index.ts';
 import { peer } from '../support/peers.ts';
-import { CHECKOUT, LabHost, WEIR } from './host.ts';
+import { CHECKOUT, type LabHost, WEIR } from './host.ts';
 import { lab } from './lab-test.ts';
 import { exitCode, until } from './run.ts';
 
@@ -13,13 +13,10 @@ const [CROWDSEC, FAIL2BAN] = [peer('crowdsec'), peer('fail2ban')];
 const KEY_FILE = '/etc/weir/crowdsec.key';
 const FLAGS = ['--crowdsec-url', 'http://127.0.0.1:8080/', '--crowdsec-key-file', KEY_FILE];
 
-const { test } = lab(
-  () => LabHost.start({ name: 'block-sources' }),
-  async (host) => {
-    configureCrowdsec(host);
-    await cscli(host, 'machines', 'add', 'local', '--auto');
-  },
-);
+const { test } = lab({ name: 'block-sources' }, async (host) => {
+  configureCrowdsec(host);
+  await cscli(host, 'machines', 'add', 'local', '--auto');
+});
 let crowdsec: ChildProcess;
 
 /** Only the local API: without an online client, a hub and metrics. */

@@ -4,9 +4,10 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { api } from '../../base/core/index.ts';
+import { componentOf } from './api.ts';
 import { compile } from './compile.ts';
 import { HOST, ROUTER, sh, SIDES, StackLab, WORLD } from './host-stack-lab.ts';
-import { type LabHost, WEIR } from './host.ts';
+import { WEIR } from './host.ts';
 import { until } from './run.ts';
 
 const FAMILIES = [4, 6] as const;
@@ -42,11 +43,6 @@ async function expectAll(isOpen: boolean): Promise<void> {
     );
 }
 
-async function statusOf(host: LabHost): Promise<api.Component | undefined> {
-  const status: api.Status = JSON.parse((await host.attemptWeir('status', '-o', 'json')).stdout);
-  return status.components['block'];
-}
-
 /** Opens a connection from the router that sends all the time. Resolves to a function that returns its bytes so far. */
 async function talk(port: number): Promise<{ received: () => number } & Disposable> {
   const script = `const s = net.connect(${port}, '${HOST[4]}'); s.pipe(process.stdout); setInterval(() => s.write('x'), 20)`;
@@ -61,7 +57,7 @@ test('a host without entries has no status line and no pins', async (host) => {
   host.machine.background([stack.probe, 'mirror', '7']);
   await connectFrom(WORLD);
   await expectAll(true);
-  assert.equal(await statusOf(host), undefined);
+  assert.equal(await componentOf(host, 'block'), undefined);
   assert.doesNotMatch(await host.run(['ls', '/sys/fs/bpf/weir']), /block/);
 });
 
@@ -79,7 +75,7 @@ for (const flags of [[], ['--host-routing', 'direct'], ['--xdp', 'on']])
     await connectFrom(WORLD);
     await host.agent(flags);
     assert.match(
-      (await statusOf(host))?.message ?? '',
+      (await componentOf(host, 'block'))?.message ?? '',
       flags[0] === '--xdp' ? /XDP on eth0$/ : /^2 entries in 1 list$/,
     );
     await host.weir('block', 'delete', WORLD[4], `${WORLD[6]}/64`);
@@ -165,7 +161,9 @@ test('a tunnel that appears later is covered, although another device is the nam
   for (const [index, end] of ends.entries())
     await sh(end, `ip address add 10.99.0.${index + 1}/24 dev vpn`, 'ip link set vpn up');
   await until('the tunnel has the program', async () =>
-    /XDP on eth0; tc instead of XDP on vpn: the driver has no/.test((await statusOf(host))?.message ?? ''),
+    /XDP on eth0; tc instead of XDP on vpn: the driver has no/.test(
+      (await componentOf(host, 'block'))?.message ?? '',
+    ),
   );
   await stack.sees('10.99.0.2', stack.router, '10.99.0.1');
   await host.weir('block', 'add', '10.99.0.2');
@@ -176,7 +174,7 @@ test('a tunnel that appears later is covered, although another device is the nam
 test('a detached program is a failure in the status, and is attached again', async (host) => {
   await stack.restart();
   await sh(host, 'rm /sys/fs/bpf/weir/block/tc/*');
-  await until('the program is back', async () => (await statusOf(host))?.state === 'ok');
+  await until('the program is back', async () => (await componentOf(host, 'block'))?.state === 'ok');
   await expectAll(false);
 });
 
@@ -194,7 +192,7 @@ test('after a reboot, lists are in force before the network and the agent start'
   await stack.sees('', stack.router, HOST[4]);
   await host.agent();
   await stack.sees('', stack.router, HOST[4]);
-  assert.equal((await statusOf(host))?.state, 'ok');
+  assert.equal((await componentOf(host, 'block'))?.state, 'ok');
   await host.weir('block', 'delete', `${WORLD[4]}/24`);
   await stack.sees(WORLD[4], stack.router, HOST[4]);
   await host.weir('block', 'add', WORLD[4]);

@@ -205,14 +205,13 @@ async function talk(from: LabHost, to: LabHost): Promise<() => Promise<void>> {
 churn.test(`every agent killed ${KILLS} times: no connection between hosts is lost`, async () => {
   const checks: (() => Promise<void>)[] = [];
   for (const [index, host] of hosts.entries()) checks.push(await talk(host, hosts[(index + 1) % 3]!));
-  const killRepeatedly = async (host: LabHost, index: number): Promise<void> => {
+  const killRepeatedly = async (index: number): Promise<void> => {
     for (let round = 0; round < KILLS; round++) {
       await sleep((100 * (round + index)) % 700);
-      await host.killAgent();
-      await cluster.startAgent(index, []);
+      await cluster.restartAgent(index, []);
     }
   };
-  await Promise.all(hosts.map(killRepeatedly));
+  await Promise.all(hosts.map((_, index) => killRepeatedly(index)));
   for (const check of checks) await check();
   await agreed(Date.now());
 });
@@ -237,8 +236,7 @@ churn.test(
     );
     for (const host of hosts) await signalEtcd(host, 'STOP');
     try {
-      await first.killAgent();
-      await cluster.startAgent(0, []);
+      await cluster.restartAgent(0, []);
       assert.deepEqual([...(await reachable(second, 'new-red', [url]))], [url]);
       assert.deepEqual([...(await reachable(second, 'new-blue', [url]))], []);
     } finally {

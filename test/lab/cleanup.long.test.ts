@@ -4,11 +4,11 @@ import { existsSync } from 'node:fs';
 import { serves, Stack } from './adopt-lab.ts';
 import { importLabImage, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost, WEIR } from './host.ts';
+import { type LabHost, WEIR } from './host.ts';
 import { lab } from './lab-test.ts';
 import { until } from './run.ts';
 
-const { test } = lab(() => LabHost.start({ name: 'cleanup' }), importLabImage);
+const { test } = lab({ name: 'cleanup' }, importLabImage);
 
 async function prepare(host: LabHost): Promise<void> {
   await host.agent();

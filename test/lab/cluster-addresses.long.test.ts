@@ -48,11 +48,6 @@ async function refusal(host: LabHost, ...words: string[]): Promise<string> {
   return (await host.attemptWeir('cluster', ...words)).stderr;
 }
 
-async function restartSecond(...flags: string[]): Promise<void> {
-  await cluster.hosts[1]!.killAgent();
-  await cluster.startAgent(1, flags);
-}
-
 test('join names NAT if the host of the cluster is behind it', async (host) => {
   const second = cluster.hosts[1]!;
   const token = await tokenOf(second, 'init');
@@ -68,7 +63,7 @@ test('a new host behind NAT joins with the address that join names, but cannot c
   const second = cluster.hosts[1]!;
   const token = await tokenOf(host, 'init');
   assert.match(await refusal(second, 'join', token), /node1 sees it as 192.168.80.102.* set node-address/);
-  await restartSecond('--node-address', PUBLIC);
+  await cluster.restartAgent(1, ['--node-address', PUBLIC]);
   assert.match(await refusal(second, 'init'), /etcd cannot run behind NAT/);
   await second.weir('cluster', 'join', token);
   await createOnAll(cluster.hosts, 'shop');
@@ -86,7 +81,7 @@ test('after all hosts have got new addresses, the status names recover, which co
   await inner.detach(second.machine);
   for (const [index, each] of cluster.hosts.entries())
     await each.join({ segment: inner, address: `10.98.0.${index + 11}/24`, gateway: '10.98.0.9' });
-  await restartSecond();
+  await cluster.restartAgent(1, []);
   for (const each of cluster.hosts)
     await eventually(async () =>
       assert.match((await each.attemptWeir('status')).stdout, /and has 10.98.0.1\d: .*weir cluster recover/),

@@ -79,8 +79,7 @@ test('a distant host follows the policy, or is named', async (context) => {
       await sleep(35_000);
       assert.match((await admit(near, 'another')).stderr, /Warning: .*node2/);
       assert.match((await near.attemptWeir('status')).stdout, /Warning.*node2 has not confirmed revision/);
-      await far.killAgent();
-      await cluster.startAgent(1, []);
+      await cluster.restartAgent(1, []);
       await far.run(['iptables', '-D', ...ETCD]);
       await untilOk(cluster.hosts);
       assert.equal(await reaches(far, 'web', db), false);

@@ -82,6 +82,12 @@ export class ClusterLab implements AsyncDisposable {
     await this.hosts[index]!.agent(['--node-name', `node${index + 1}`, ...flags]);
   }
 
+  /** Kills the agent of a host, and starts it again. */
+  async restartAgent(index: number, flags = this.flags): Promise<void> {
+    await this.hosts[index]!.killAgent();
+    await this.startAgent(index, flags);
+  }
+
   /** Makes hosts a cluster that weir manages, and waits until three of them have its data, or one of two. */
   async unite(hosts: readonly LabHost[] = this.hosts, timeoutMs = 60_000): Promise<void> {
     const [first, ...others] = hosts as [LabHost, ...LabHost[]];

@@ -175,10 +175,8 @@ members.test('with port 2480 blocked, no host becomes a member of etcd, and all 
 
 members.test('etcd moves to the addresses that the hosts get with node-address', async (host) => {
   await prints(host, 'cluster status', /3 of 3 members of etcd work/);
-  for (const [index, each] of cluster.hosts.entries()) {
-    await each.killAgent();
-    await cluster.startAgent(index, ['--node-address', `192.168.80.${index + 1}`]);
-  }
+  for (const index of cluster.hosts.keys())
+    await cluster.restartAgent(index, ['--node-address', `192.168.80.${index + 1}`]);
   for (const each of cluster.hosts)
     await prints(each, 'cluster status', /3 of 3 members.*(192.168.80.*){3}/s);
   assert.equal(await reaches(host, 'web', db), true);

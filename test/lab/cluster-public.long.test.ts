@@ -63,8 +63,7 @@ test('a cluster that weir manages encrypts from the start, and refuses a host wi
   assert.match((await first.attemptWeir('cluster', 'encryption', 'off')).stderr, /others can read and forge/);
   await second.weir('cluster', 'leave');
   await assert.rejects(second.weir('cluster', 'join', token), UNENCRYPTED);
-  await second.killAgent();
-  await cluster.startAgent(1, ['--allow-unencrypted']);
+  await cluster.restartAgent(1, ['--allow-unencrypted']);
   await second.weir('cluster', 'join', token);
   await expectStatus(second, /Ok +off, although .*\(allow-unencrypted\)/);
 });
@@ -91,8 +90,7 @@ test('an unencrypted cluster of 0.5.0 keeps working, warns, and gets a new host 
     await cluster.startAgent(index);
     assert.equal(await isReadable(), true);
   }
-  await first.killAgent();
-  await cluster.startAgent(0);
+  await cluster.restartAgent(0);
   await expectStatus(first, /Warning +off, although 203\.0\.113\.1 is a public address/);
   await assert.rejects(cluster.startAgent(2), UNENCRYPTED);
   assert.doesNotMatch(await first.weir('node', 'list'), /node3/);

@@ -1,10 +1,9 @@
 /** Hosts that return to a cluster after large changes or with an expired certificate, and a full etcd. Three run etcd. */
 import assert from 'node:assert/strict';
 import { after, before, test, type TestContext } from 'node:test';
-import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { loadSigning } from '../../cluster/index.ts';
-import { setPolicy } from './api.ts';
+import { componentOf, setPolicy } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import type { LabHost } from './host.ts';
 import { until } from './run.ts';
@@ -28,11 +27,6 @@ before(async () => {
   await expectLine(last, 'kvstore', /^ok: .*4 hosts/);
 });
 after(() => cluster[Symbol.asyncDispose]());
-
-async function componentOf(host: LabHost, name: string): Promise<api.Component | undefined> {
-  const { stdout } = await host.attemptWeir('status', '-o', 'json');
-  return (JSON.parse(stdout) as api.Status).components[name];
-}
 
 async function expectLine(host: LabHost, name: string, wanted: RegExp): Promise<void> {
   await eventually(async () => {

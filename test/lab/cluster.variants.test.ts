@@ -66,8 +66,7 @@ policy.test.long(
     const refused = await host.attemptWeir('policy', 'delete', '--all');
     assert.equal(refused.code, 1);
     assert.match(refused.stderr, /etcd at http:\/\/192\.168\.80\.9:2379/);
-    await second.killAgent();
-    await cluster.startAgent(1);
+    await cluster.restartAgent(1);
     assert.deepEqual(await verdicts(second), [true, false]);
     await eventually(async () =>
       assert.match((await second.attemptWeir('status')).stdout, /policy stays in force/),

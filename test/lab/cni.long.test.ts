@@ -5,32 +5,29 @@ import type { api } from '../../base/core/index.ts';
 import { addressIn, type CniCall, CniContainer, SERVER } from './cni.ts';
 import { IMAGE, importLabImage, reachable, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { until } from './run.ts';
 
 const network = 'shop';
 let web = '';
 
-const shared = lab(
-  () => LabHost.start({ name: 'cni' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker(
-      'network',
-      'create',
-      ...DRIVERS,
-      '--ipv6',
-      '--subnet',
-      '10.99.0.0/24',
-      '--subnet',
-      'fd99::/64',
-      network,
-    );
-    web = await start(host, 'web', { network, labels: ['weir.ingress=role=client:80'] });
-  },
-);
+const shared = lab({ name: 'cni' }, async (host) => {
+  await importLabImage(host);
+  await host.agent();
+  await host.docker(
+    'network',
+    'create',
+    ...DRIVERS,
+    '--ipv6',
+    '--subnet',
+    '10.99.0.0/24',
+    '--subnet',
+    'fd99::/64',
+    network,
+  );
+  web = await start(host, 'web', { network, labels: ['weir.ingress=role=client:80'] });
+});
 
 const container = (name: string): Promise<CniContainer> => CniContainer.create(shared.host.machine, name);
 

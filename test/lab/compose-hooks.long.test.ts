@@ -6,7 +6,7 @@ import type { api } from '../../base/core/index.ts';
 import { peer } from '../support/peers.ts';
 import { IMAGE, importLabImage, reaches, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { attempt, type Result, run, until } from './run.ts';
 
@@ -14,16 +14,13 @@ const COMPOSE = join(peer('compose'), 'bin/docker-compose');
 const SERVERS = ['db', 'cache'];
 const addresses = new Map<string, string>();
 
-const shared = lab(
-  () => LabHost.start({ name: 'hooks', hasContainerdStore: true }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, 'shop');
-    await host.docker('network', 'create', 'bridged');
-    for (const name of SERVERS) addresses.set(name, await start(host, name, { network: 'shop' }));
-  },
-);
+const shared = lab({ name: 'hooks', hasContainerdStore: true }, async (host) => {
+  await importLabImage(host);
+  await host.agent();
+  await host.docker('network', 'create', ...DRIVERS, 'shop');
+  await host.docker('network', 'create', 'bridged');
+  for (const name of SERVERS) addresses.set(name, await start(host, name, { network: 'shop' }));
+});
 
 function test(title: string, body: (host: LabHost) => Promise<void>): void {
   shared.test(title, async (host) => {

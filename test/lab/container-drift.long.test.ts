@@ -7,7 +7,7 @@ import { statusOf } from './api.ts';
 import { CniContainer } from './cni.ts';
 import { LabContainerd } from './containerd.ts';
 import { IMAGE, importLabImage, reaches, remove, start } from './containers.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { create } from './network-tests.ts';
 
@@ -15,19 +15,16 @@ const GET = ['curl', '-s', '--noproxy', '*', '-m', '2', '127.0.0.1:8080'];
 const NO_DIFFERENCES = /^no differences/;
 let web = '';
 
-const { test } = lab(
-  () => LabHost.start({ name: 'cdrift' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await create(host, 'shop');
-    web = await start(host, 'web', {
-      network: 'shop',
-      flags: ['-p', '8080:80'],
-      labels: ['weir.egress=none'],
-    });
-  },
-);
+const { test } = lab({ name: 'cdrift' }, async (host) => {
+  await importLabImage(host);
+  await host.agent();
+  await create(host, 'shop');
+  web = await start(host, 'web', {
+    network: 'shop',
+    flags: ['-p', '8080:80'],
+    labels: ['weir.egress=none'],
+  });
+});
 
 const drift = async (host: LabHost): Promise<string> =>
   (await statusOf(host)).components['drift']?.message ?? '';

@@ -5,8 +5,8 @@
  */
 import { createSocket } from 'node:dgram';
 import { createServer, isIP } from 'node:net';
-import { ipBytes } from '../support/packet.ts';
-import { FLAG, nameBytes, TYPE, words } from '../packets/dns-message.ts';
+import { ipBytes, words } from '../support/packet.ts';
+import { FLAG, nameBytes, TYPE } from '../packets/dns-message.ts';
 
 const options = process.argv.slice(2);
 const names = new Map(options.map((option) => option.split('=') as [string, string]));

@@ -7,7 +7,7 @@ import { setPolicy, statusOf } from './api.ts';
 import { CURL_RETRY, IMAGE, importLabImage, reaches, start } from './containers.ts';
 import { cannotConnect, isDropped } from './denials.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { isLong, lab } from './lab-test.ts';
 
 const BRIDGE = 'com.docker.network.bridge';
@@ -25,17 +25,14 @@ const CONFIG = {
   'userland-proxy': false,
 };
 
-const { test } = lab(
-  () => LabHost.start({ name: 'settings', isWithoutDocker: true, prefersNewDockerd: true }),
-  async (host) => {
-    const file = join(host.machine.folder, 'daemon.json');
-    writeFileSync(file, JSON.stringify(CONFIG));
-    await host.startDockerd(['--config-file', file, '--default-address-pool', `base=${POOL.text},size=26`]);
-    await Promise.all([importLabImage(host), host.agent()]);
-    await host.run(['ip', 'addr', 'add', `${ADDRESS}/32`, 'dev', 'lo']);
-    await host.run(['ip', 'addr', 'add', 'fd00:44::1/128', 'dev', 'lo']);
-  },
-);
+const { test } = lab({ name: 'settings', isWithoutDocker: true, prefersNewDockerd: true }, async (host) => {
+  const file = join(host.machine.folder, 'daemon.json');
+  writeFileSync(file, JSON.stringify(CONFIG));
+  await host.startDockerd(['--config-file', file, '--default-address-pool', `base=${POOL.text},size=26`]);
+  await Promise.all([importLabImage(host), host.agent()]);
+  await host.run(['ip', 'addr', 'add', `${ADDRESS}/32`, 'dev', 'lo']);
+  await host.run(['ip', 'addr', 'add', 'fd00:44::1/128', 'dev', 'lo']);
+});
 
 async function create(
   host: LabHost,

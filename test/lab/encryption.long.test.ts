@@ -40,11 +40,6 @@ const encrypted = lab(
 );
 after(() => cluster[Symbol.asyncDispose]());
 
-async function restartAgent(index: number): Promise<void> {
-  await cluster.hosts[index]!.killAgent();
-  await cluster.startAgent(index, NATIVE);
-}
-
 /** Returns the name of the one WireGuard device that a host has between changes. */
 async function deviceOf(host: LabHost): Promise<string> {
   return host.run(['wg', 'show', 'interfaces']);
@@ -68,11 +63,11 @@ encrypted.test(
     for (let round = 0; round < ROUNDS; round++) {
       // the agent of the second host is killed during the rotation, that of the first one after it
       const rotation = host.weir('cluster', 'encryption', 'rotate');
-      if (round % 2 === 1) await restartAgent(1);
+      if (round % 2 === 1) await cluster.restartAgent(1, NATIVE);
       await rotation.catch(() => host.weir('cluster', 'encryption', 'status'));
       await until('the rotation has ended', async () => (await encryptionOf(host)).state === 'on');
       for (const { publicKey } of (await encryptionOf(host)).hosts) keys.add(publicKey);
-      if (round % 2 === 0) await restartAgent(0);
+      if (round % 2 === 0) await cluster.restartAgent(0, NATIVE);
     }
     const { again } = await closeConnection();
     const sizes = (await host.docker('logs', 'load')).split('\n').filter(Boolean);

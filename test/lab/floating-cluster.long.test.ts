@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import type { api } from '../../base/core/index.ts';
+import { componentOf } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { start } from './containers.ts';
-import { addressLine, floatingStatus, onlyHolder, untilServed, untilStatus } from './floating-lab.ts';
+import { addressLine, onlyHolder, untilServed, untilStatus } from './floating-lab.ts';
 import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import type { LabNamespace } from './namespace.ts';
@@ -66,7 +67,7 @@ test('a host that leaves gives up the ranges, and the last one keeps them', asyn
   await second.weir('cluster', 'leave');
   await untilRanges(second, '');
   assert.equal(await addressLine(second, ADDRESS), '');
-  assert.equal(await floatingStatus(second), undefined);
+  assert.equal(await componentOf(second, 'floating'), undefined);
   assert.match((await second.attemptWeir('status')).stdout, /service web .*no range "lan"/);
   await untilServed(client, ADDRESS, /^web1$/);
   await first.weir('cluster', 'leave');

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { after, type TestContext } from 'node:test';
 import type { api } from '../../base/core/index.ts';
+import { componentOf } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
 import { IMAGE, start } from './containers.ts';
 import {
   addIpv6,
   addressLine,
   FLOATING,
-  floatingStatus,
   onlyHolder,
   pageOf,
   startFloatingSite,
@@ -111,8 +111,7 @@ test('a restart of the agent moves nothing; if it stays away, the other host tak
   const takeovers = async (): Promise<unknown> =>
     /takeovers_total\s+(\d+)/.exec(await other.weir('metrics', 'list'))![1];
   const [before, killedAt] = [await takeovers(), performance.now()];
-  await holder.killAgent();
-  await cluster.startAgent(index);
+  await cluster.restartAgent(index);
   await untilStatus(holder, 'ok');
   // the other host waits for 20 s, and a start on a busy machine can take longer
   if (performance.now() - killedAt < 15_000) assert.equal(await takeovers(), before);
@@ -162,5 +161,5 @@ test('a holder that loses the link of a second LAN leaves the address to the oth
     async () => (await onlyHolder(cluster.hosts, '192.168.82.240')) !== index,
   );
   await untilServed(visitor, '192.168.82.240', /^desk$/);
-  assert.equal((await floatingStatus(holder))?.state, 'ok');
+  assert.equal((await componentOf(holder, 'floating'))?.state, 'ok');
 });

@@ -1,5 +1,6 @@
 /** Two hosts that share a service on a floating IPv4 and IPv6 address, and a client in their LAN. */
 import type { api } from '../../base/core/index.ts';
+import { componentOf } from './api.ts';
 import type { ClusterLab } from './cluster-lab.ts';
 import { start } from './containers.ts';
 import type { LabHost } from './host.ts';
@@ -50,15 +51,10 @@ export function onlyHolder(hosts: readonly LabHost[], address: string): Promise<
   });
 }
 
-export async function floatingStatus(host: LabHost): Promise<api.Component | undefined> {
-  const { stdout } = await host.attemptWeir('status', '-o', 'json');
-  return (JSON.parse(stdout) as api.Status).components['floating'];
-}
-
 export async function untilStatus(host: LabHost, state: api.Health, message = /./): Promise<void> {
   let last: api.Component | undefined;
   await until('the line of floating addresses in the status', async () => {
-    last = await floatingStatus(host);
+    last = await componentOf(host, 'floating');
     return last?.state === state && message.test(last.message);
   }).catch((cause: unknown) => {
     throw new Error(`not ${state} with ${message.source}: ${JSON.stringify(last)}`, { cause });

@@ -4,8 +4,9 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after } from 'node:test';
 import type { api } from '../../base/core/index.ts';
+import { componentOf } from './api.ts';
 import { IMAGE, importLabImage, remove, start } from './containers.ts';
-import { addressLine, floatingStatus, pageOf, untilServed, untilStatus } from './floating-lab.ts';
+import { addressLine, pageOf, untilServed, untilStatus } from './floating-lab.ts';
 import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
@@ -65,7 +66,7 @@ async function refusalOf(host: LabHost, publish: string): Promise<string> {
 }
 
 test('refuses ranges that would disturb the LAN, each with one line', async (host) => {
-  assert.equal(await floatingStatus(host), undefined);
+  assert.equal(await componentOf(host, 'floating'), undefined);
   await host.weir('floating', 'add', 'lan', `${FIRST}-${SECOND}`);
   const cases: [string, RegExp][] = [
     ['192.168.81.241-192.168.81.245', /overlaps range lan/],

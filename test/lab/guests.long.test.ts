@@ -3,22 +3,19 @@ import assert from 'node:assert/strict';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { statusOf } from './api.ts';
 import { IMAGE, importLabImage, reachable, start } from './containers.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { create } from './network-tests.ts';
 
 const SERVERS = ['api', 'db', 'cache'];
 const urls = new Map<string, string>();
-const { test } = lab(
-  () => LabHost.start({ name: 'guests' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await create(host, 'shop');
-    for (const name of SERVERS) urls.set(name, `http://${await start(host, name, { network: 'shop' })}`);
-    await start(host, 'owner', { network: 'shop', labels: ['weir.egress=api, db'] });
-  },
-);
+const { test } = lab({ name: 'guests' }, async (host) => {
+  await importLabImage(host);
+  await host.agent();
+  await create(host, 'shop');
+  for (const name of SERVERS) urls.set(name, `http://${await start(host, name, { network: 'shop' })}`);
+  await start(host, 'owner', { network: 'shop', labels: ['weir.egress=api, db'] });
+});
 
 async function join(host: LabHost, name: string, owner: string, ...labels: string[]): Promise<void> {
   const flags = [

@@ -48,10 +48,7 @@ async function withRule(host: LabHost, rule: string, body: () => Promise<void>):
 }
 
 async function restartAll(...flags: string[]): Promise<void> {
-  for (const [index, host] of cluster.hosts.entries()) {
-    await host.killAgent();
-    await cluster.startAgent(index, [...cluster.flags, ...flags]);
-  }
+  for (const index of cluster.hosts.keys()) await cluster.restartAgent(index, [...cluster.flags, ...flags]);
 }
 
 async function isHealthy(host: LabHost, mtu = 1500): Promise<boolean> {
@@ -163,8 +160,7 @@ health.test(
     await cluster.segment.disconnect(other.machine);
     await becomes(context, host, 'unhealthy');
     await reports(context, host, /node2 .* is down or cut off/);
-    await host.killAgent();
-    await cluster.startAgent(0);
+    await cluster.restartAgent(0);
     assert.equal(await stateOfBackend(host), 'unhealthy');
     await cluster.segment.reconnect(other.machine);
     await becomes(context, host, 'healthy');

@@ -55,11 +55,6 @@ function tries(client: 'outside' | 'host' | 'container', ...ports: number[]): Tr
   });
 }
 
-async function restart(index: number, ...flags: string[]): Promise<void> {
-  await cluster.hosts[index]!.killAgent();
-  await cluster.startAgent(index, flags);
-}
-
 /** The second host imports, so its way to etcd on the first one has to be open. */
 async function importRules(...rules: object[]): Promise<void> {
   await eventually(async () => void (await setPolicy(cluster.hosts[1]!, rules)));
@@ -67,7 +62,7 @@ async function importRules(...rules: object[]): Promise<void> {
 
 for (const way of ['kernel', 'direct']) {
   test(`${way}: a deny for everyone leaves the cluster working`, async (edge) => {
-    await restart(0, ...LABELS, '--host-routing', way);
+    await cluster.restartAgent(0, [...LABELS, '--host-routing', way]);
     await importRules({ nodeSelector: {}, ingressDeny: [{ fromEntities: ['all'] }] });
     await expectPorts([], [...tries('outside', PROCESS, LOCAL, RELAYED), ...tries('host', PROCESS, LOCAL)]);
     await eventually(

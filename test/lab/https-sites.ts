@@ -6,8 +6,8 @@ import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
 import { openServer } from '../../base/kernel/index.ts';
-import { FLAG, TYPE, words } from '../packets/dns-message.ts';
-import { ipBytes } from '../support/packet.ts';
+import { FLAG, TYPE } from '../packets/dns-message.ts';
+import { ipBytes, words } from '../support/packet.ts';
 import { run } from './run.ts';
 import { inside, type Place } from './sockets.ts';
 

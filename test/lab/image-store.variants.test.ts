@@ -6,21 +6,18 @@ import type { api } from '../../base/core/index.ts';
 import { callApi } from './api.ts';
 import { IMAGE, reaches, remove, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { until } from './run.ts';
 
 const NETWORK = 'shop';
 const SERVE = ['sh', '-c', 'echo built >/www/index.html; exec httpd -f -p 80 -h /www'];
 
-const store = lab(
-  () => LabHost.start({ name: 'images', hasContainerdStore: true }),
-  async (host) => {
-    await host.image(IMAGE);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, '--ipv6', NETWORK);
-  },
-);
+const store = lab({ name: 'images', hasContainerdStore: true }, async (host) => {
+  await host.image(IMAGE);
+  await host.agent();
+  await host.docker('network', 'create', ...DRIVERS, '--ipv6', NETWORK);
+});
 
 /** Builds the image `built` with BuildKit, with the labels that Compose gives to images of its service `api`. */
 async function build(host: LabHost, version: number): Promise<void> {

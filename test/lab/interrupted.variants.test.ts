@@ -8,7 +8,7 @@ import { variants } from '../support/long.ts';
 import { AgentService } from './agent-service.ts';
 import { IMAGE, importLabImage } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { seeded } from './policy-model.ts';
 import { sleep } from './run.ts';
@@ -19,15 +19,12 @@ const NETWORK = 'busy';
 /** Time between two signals to the agent. */
 const LIFE_MS = { least: 500, most: 4_000 };
 
-const interrupted = lab(
-  () => LabHost.start({ name: 'cut' }),
-  async (host) => {
-    await importLabImage(host);
-    const service = await AgentService.start(host);
-    await host.docker('network', 'create', ...DRIVERS, NETWORK);
-    service[Symbol.dispose]();
-  },
-);
+const interrupted = lab({ name: 'cut' }, async (host) => {
+  await importLabImage(host);
+  const service = await AgentService.start(host);
+  await host.docker('network', 'create', ...DRIVERS, NETWORK);
+  service[Symbol.dispose]();
+});
 
 /** Runs containers concurrently. Returns the errors of those that failed. */
 async function runContainers(host: LabHost): Promise<string[]> {

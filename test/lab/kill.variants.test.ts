@@ -11,7 +11,7 @@ import { callApi, setPolicy } from './api.ts';
 import { type Attachment, ATTACHMENTS } from './attachments.ts';
 import { compile } from './compile.ts';
 import { importLabImage, remove, start } from './containers.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { finish, send, sendCommand, startReceiver } from './probe.ts';
 import type { Stream, Tally } from './probe.ts';
@@ -202,10 +202,7 @@ async function removesEnded(host: LabHost, attachment: Attachment): Promise<void
 
 for (const attachment of ATTACHMENTS)
   describe(attachment.title, () => {
-    const { test } = lab(
-      () => LabHost.start({ name: 'kill' }),
-      (host) => prepare(host, attachment),
-    );
+    const { test } = lab({ name: 'kill' }, (host) => prepare(host, attachment));
     test(`${KILLS} kills: no loss on allowed flows, no packet on denied ones`, (host, context) =>
       keepsFlows(host, attachment, context));
     test('leaks no address, interface, route, map entry or file', leaksNothing);

@@ -1,9 +1,8 @@
 /** What the tests of the chart share: weir's image, a cluster that has it, and commands for that cluster. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before } from 'node:test';
+import { before } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import type { api } from '../../base/core/index.ts';
 import { CHECKOUT, type LabHost } from './host.ts';
 import { KubeCluster } from './kube-cluster.ts';
@@ -22,13 +21,12 @@ let cluster: KubeCluster;
 export function useImage(): void {
   let folder: string;
   before(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'weir-chart-'));
+    folder = temporaryFolder();
     image = join(folder, 'image.tar');
     const native = join(folder, 'native.tar');
     await run([join(CHECKOUT, 'scripts/image'), native], { timeoutMs: 1_800_000 });
     await run([join(CHECKOUT, 'scripts/image-index'), image, native]);
   });
-  after(() => rmSync(folder, { recursive: true }));
 }
 
 export async function startCluster(options: Parameters<typeof KubeCluster.start>[0]): Promise<KubeCluster> {

@@ -6,7 +6,7 @@ import { describe } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { kubeProgram } from '../support/peers.ts';
 import { CniContainer } from './cni.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { LabKubernetes } from './kube.ts';
 import { lab } from './lab-test.ts';
 import { exitCode, type Result, until } from './run.ts';
@@ -49,16 +49,13 @@ async function addNode(name: string, address: string): Promise<void> {
 }
 
 describe('weir kubernetes install', () => {
-  const { test } = lab(
-    () => LabHost.start({ name: 'kube-install', isWithoutDocker: true }),
-    async (host) => {
-      const card = `ip link add eth0 up type veth peer name far && ip link set far up && ip addr add ${ADDRESS}/24 dev eth0`;
-      await host.run(['sh', '-c', `${card} && ip route add default via 192.168.80.9`]);
-      kube = await LabKubernetes.start(host.machine, { address: ADDRESS, hasControllers: true });
-      await host.agent();
-      await addNode('node1', ADDRESS);
-    },
-  );
+  const { test } = lab({ name: 'kube-install', isWithoutDocker: true }, async (host) => {
+    const card = `ip link add eth0 up type veth peer name far && ip link set far up && ip addr add ${ADDRESS}/24 dev eth0`;
+    await host.run(['sh', '-c', `${card} && ip route add default via 192.168.80.9`]);
+    kube = await LabKubernetes.start(host.machine, { address: ADDRESS, hasControllers: true });
+    await host.agent();
+    await addNode('node1', ADDRESS);
+  });
 
   test('wrong credentials, names and subnets are refused in one line, and change nothing', async (host) => {
     const admin = ['--kubeconfig', kube.kubeconfig];

@@ -325,8 +325,7 @@ shared.test(
     await until('the container refuses the pod', async () => !(await client.container.reaches(legacy)));
     const before = await labelsOf(node, client);
     await kube.stopApiServer();
-    await node.killAgent();
-    await cluster.startAgent(0);
+    await cluster.restartAgent(0);
     assert.deepEqual(await labelsOf(node, client), before);
     await expectVerdict(node, client, web, true);
   },

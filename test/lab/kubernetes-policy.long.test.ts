@@ -174,8 +174,7 @@ shared.test('it outlasts an import, and a restart of the agent without the API s
   await node.weir('policy', 'import', file);
   await expectServers(far, [], web.urls);
   await kube.stopApiServer();
-  await node.killAgent();
-  await cluster.startAgent(0);
+  await cluster.restartAgent(0);
   assert.deepEqual(await Promise.all([client, far].map(({ container }) => container.reaches(web.urls[0]))), [
     true,
     false,

@@ -4,7 +4,7 @@
 import { after, before, test } from 'node:test';
 import type { TestContext } from 'node:test';
 import { withLong, type WithLong } from '../support/long.ts';
-import type { LabHost } from './host.ts';
+import { type HostOptions, LabHost } from './host.ts';
 
 // for the folders below, which cannot import test/support
 export { isLong, withLong, type WithLong } from '../support/long.ts';
@@ -22,10 +22,13 @@ export interface Lab {
 }
 
 /** Starts and prepares a host before the tests of the file, and stops it afterwards in any case. */
-export function lab(start: () => Promise<LabHost>, prepare: (host: LabHost) => Promise<void>): Lab {
+export function lab(
+  start: HostOptions | (() => Promise<LabHost>),
+  prepare: (host: LabHost) => Promise<void>,
+): Lab {
   let host: LabHost | undefined;
   before(async () => {
-    host = await start();
+    host = await (typeof start === 'function' ? start() : LabHost.start(start));
     await prepare(host);
   });
   after(async () => {

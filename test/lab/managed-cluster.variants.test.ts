@@ -187,8 +187,7 @@ managed.test.long(
     const [, old = ''] = /cluster join (\S+)/.exec(await host.weir('cluster', 'token')) ?? [];
     const [, token = ''] = /cluster join (\S+)/.exec(await host.weir('cluster', 'token', 'rotate')) ?? [];
     assert.match((await third.attemptWeir('cluster', 'join', old)).stderr, /token is not valid/);
-    await third.killAgent();
-    await cluster.startAgent(2, ['--no-mdns']);
+    await cluster.restartAgent(2, ['--no-mdns']);
     await host.docker('network', 'rm', 'old');
     await until('the network is removed', async () => !(await hasNetwork(cluster.hosts[1]!, 'old')));
     await host.run(['ip', 'address', 'add', '192.168.80.101/24', 'dev', 'eth0']);
@@ -225,8 +224,7 @@ managed.test.long('a host keeps its name in the cluster when its host name chang
     /node2, 192.*keeps the name node2 instead of renamed/s.test((await second.attemptWeir('status')).stdout),
   );
   assert.doesNotMatch(await second.weir('node', 'list'), /renamed/);
-  await second.killAgent();
-  await cluster.startAgent(1, []);
+  await cluster.restartAgent(1, []);
 });
 
 managed.test('one etcd member is enough for a backup, and to recover the cluster', async (host) => {

@@ -11,7 +11,7 @@ import { callApi, setPolicy } from './api.ts';
 import { type Attachment, ATTACHMENTS } from './attachments.ts';
 import { importLabImage, reachable, startDual } from './containers.ts';
 import type { Dual } from './containers.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { expected, randomRules, seeded } from './policy-model.ts';
 import type { Labels, Service } from './policy-model.ts';
@@ -126,10 +126,7 @@ async function compare(host: LabHost, context: TestContext): Promise<void> {
 
 for (const attachment of ATTACHMENTS)
   describe(attachment.title, () => {
-    const { test } = lab(
-      () => LabHost.start({ name: 'matrix' }),
-      (host) => prepare(host, attachment),
-    );
+    const { test } = lab({ name: 'matrix' }, (host) => prepare(host, attachment));
     test(
       `real connections, traces and a model agree for ${ROUNDS} random policies and ${PAIRS.length} connections per address family`,
       compare,

@@ -67,8 +67,7 @@ native.test(
 native.test.long(
   'a host with another routing gets packets through the tunnel, and weir status warns about it',
   async (host) => {
-    await other.killAgent();
-    await cluster.startAgent(1);
+    await cluster.restartAgent(1);
     await until('the status shows it', async () => /VXLAN is used to node2/.test(await nodeMessage(host)));
     assert.deepEqual([await reaches(host, 'web', db), await reaches(host, 'web', db6)], [true, true]);
     assert.equal((await nodeOf(host))?.routing, 'vxlan');

@@ -7,7 +7,7 @@ import { withLong, type WithLong } from '../support/long.ts';
 import { callApi } from './api.ts';
 import { importLabImage, remove } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { type Lab, lab } from './lab-test.ts';
 import { type Result, until } from './run.ts';
 
@@ -54,7 +54,7 @@ export function networkTests(name: string, agentFlags: string[] = []): WithLong<
     await importLabImage(host);
     await host.agent(agentFlags);
   };
-  return withNetworks(lab(() => LabHost.start({ name }), prepare));
+  return withNetworks(lab({ name }, prepare));
 }
 
 /** Each test declares the networks that it creates. Nothing of a test may be left, even if it failed. */

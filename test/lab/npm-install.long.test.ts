@@ -1,19 +1,18 @@
 /** Installs the last commit with npm, outside of the clone. Needs the npm registry. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import type { api } from '../../base/core/index.ts';
 import { CHECKOUT, LabHost } from './host.ts';
 import { attempt, run } from './run.ts';
 
 const SLOW = { timeoutMs: 1_200_000 };
-const folder = mkdtempSync(join(tmpdir(), 'weir-npm-'));
+const folder = temporaryFolder();
 const clone = join(folder, 'clone');
 
 before(() => run(['git', '-c', 'safe.directory=*', 'clone', '--quiet', CHECKOUT, clone]));
-after(() => rmSync(folder, { recursive: true }));
 
 function npm(place: string, ...words: string[]): Promise<string> {
   return run(['env', '-C', place, 'npm', ...words], SLOW);

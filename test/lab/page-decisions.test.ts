@@ -10,7 +10,7 @@ import { setPolicy } from './api.ts';
 import { assertAccessible, PHONE, visitPermanent } from './browser.ts';
 import { importLabImage } from './containers.ts';
 import { isDropped, isNameRefused } from './denials.ts';
-import { LabHost, WEIR } from './host.ts';
+import { WEIR } from './host.ts';
 import { eventually, isLong, lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
 import { PageUser } from './page-user.ts';
@@ -37,31 +37,28 @@ after(async () => {
   await lan?.[Symbol.asyncDispose]();
 });
 
-const { test } = lab(
-  () => LabHost.start({ name: 'phone', prefersNewDockerd: !isLong }),
-  async (host) => {
-    [lan, browser] = await Promise.all([Lan.start('phone-lan'), visitPermanent(host.machine, PHONE)]);
-    writeFileSync((webhooks = join(host.machine.folder, 'webhooks')), `ntfy http://${ROUTER}:9000/\n`, {
-      mode: 0o600,
-    });
-    await Promise.all([
-      host.agent([...browser.flags, '--notify-file', webhooks, '--notify-wait=0']),
-      importLabImage(host),
-      host.docker('network', 'create', network),
-    ]);
-    const outside = await startSites(lan, host);
-    outside.background([process.execPath, '-e', NTFY]).stdout!.on('data', (data) => (links += data));
-    await host.run([
-      'sh',
-      '-c',
-      `echo ${ADMIN} | ${WEIR} ui password; echo ${VIEWER} | ${WEIR} ui password --read-only`,
-    ]);
-    [db] = await Promise.all([
-      startService(host, 'db', { network }),
-      startService(host, 'web', { network, flags: ['-p', '8080:80'] }),
-    ]);
-  },
-);
+const { test } = lab({ name: 'phone', prefersNewDockerd: !isLong }, async (host) => {
+  [lan, browser] = await Promise.all([Lan.start('phone-lan'), visitPermanent(host.machine, PHONE)]);
+  writeFileSync((webhooks = join(host.machine.folder, 'webhooks')), `ntfy http://${ROUTER}:9000/\n`, {
+    mode: 0o600,
+  });
+  await Promise.all([
+    host.agent([...browser.flags, '--notify-file', webhooks, '--notify-wait=0']),
+    importLabImage(host),
+    host.docker('network', 'create', network),
+  ]);
+  const outside = await startSites(lan, host);
+  outside.background([process.execPath, '-e', NTFY]).stdout!.on('data', (data) => (links += data));
+  await host.run([
+    'sh',
+    '-c',
+    `echo ${ADMIN} | ${WEIR} ui password; echo ${VIEWER} | ${WEIR} ui password --read-only`,
+  ]);
+  [db] = await Promise.all([
+    startService(host, 'db', { network }),
+    startService(host, 'web', { network, flags: ['-p', '8080:80'] }),
+  ]);
+});
 
 const { agree, button, logIn, message, open, reports, shows, undo } = new PageUser(() => browser);
 

@@ -8,7 +8,7 @@ import { setPolicy } from './api.ts';
 import { assertAccessible, DESKTOP, PHONE, visitPermanent } from './browser.ts';
 import { IMAGE, importLabImage, start } from './containers.ts';
 import { isDropped, isNameRefused } from './denials.ts';
-import { LabHost, WEIR } from './host.ts';
+import { WEIR } from './host.ts';
 import { type api, lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
 import { PageUser } from './page-user.ts';
@@ -27,29 +27,26 @@ after(async () => {
   await lan?.[Symbol.asyncDispose]();
 });
 
-const { test } = lab(
-  () => LabHost.start({ name: 'jobs' }),
-  async (host) => {
-    [lan, browser] = await Promise.all([Lan.start('jobs-lan'), visitPermanent(host.machine, PHONE)]);
-    await Promise.all([
-      host.agent([...browser.flags, '--bridges', 'on']),
-      importLabImage(host),
-      host.docker('network', 'create', network),
-    ]);
-    outside = await startSites(lan, host);
-    await host.run(['sh', '-c', `echo ${PASSWORD} | ${WEIR} ui password`]);
-    [db] = await Promise.all([
-      startService(host, 'db', { network }),
-      startService(host, 'web', { network, flags: ['-p', '8080:80', '-p', '8081:81'] }),
-      start(host, 'tool', { network }),
-      start(host, 'vpn', { network, labels: ['weir.egress=none'], flags: ['--cap-add', 'NET_ADMIN'] }),
-      host.docker('run', '-d', '--name', 'exporter', '--network', 'host', IMAGE, 'sleep', '3600'),
-    ]);
-    await open('');
-    await logIn(PASSWORD);
-    await shows('Protect this server');
-  },
-);
+const { test } = lab({ name: 'jobs' }, async (host) => {
+  [lan, browser] = await Promise.all([Lan.start('jobs-lan'), visitPermanent(host.machine, PHONE)]);
+  await Promise.all([
+    host.agent([...browser.flags, '--bridges', 'on']),
+    importLabImage(host),
+    host.docker('network', 'create', network),
+  ]);
+  outside = await startSites(lan, host);
+  await host.run(['sh', '-c', `echo ${PASSWORD} | ${WEIR} ui password`]);
+  [db] = await Promise.all([
+    startService(host, 'db', { network }),
+    startService(host, 'web', { network, flags: ['-p', '8080:80', '-p', '8081:81'] }),
+    start(host, 'tool', { network }),
+    start(host, 'vpn', { network, labels: ['weir.egress=none'], flags: ['--cap-add', 'NET_ADMIN'] }),
+    host.docker('run', '-d', '--name', 'exporter', '--network', 'host', IMAGE, 'sleep', '3600'),
+  ]);
+  await open('');
+  await logIn(PASSWORD);
+  await shows('Protect this server');
+});
 
 async function look(name: string): Promise<void> {
   const folder = process.env['WEIR_SCREENSHOTS'];

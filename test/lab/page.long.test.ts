@@ -6,7 +6,7 @@ import type { api } from '../../base/core/index.ts';
 import { peer } from '../support/peers.ts';
 import { startBridged } from './bridge-lab.ts';
 import { importLabImage } from './containers.ts';
-import { LabHost, WEIR } from './host.ts';
+import { type LabHost, WEIR } from './host.ts';
 import { eventually, lab } from './lab-test.ts';
 import { MACHINE_PROGRAMS } from './sandbox-lab.ts';
 
@@ -63,18 +63,15 @@ async function startTraefik(host: LabHost): Promise<void> {
   });
 }
 
-const { test } = lab(
-  () => LabHost.start({ name: 'page' }),
-  async (host) => {
-    await Promise.all([importLabImage(host), host.agent(FLAGS)]);
-    await host.run(['sh', '-c', `echo ${PASSWORD} | ${WEIR} ui password`]);
-    // The page's address appears only now, as it does after a boot.
-    await host.docker('network', 'create', '--subnet', SUBNET, '--gateway', GATEWAY, 'proxy');
-    await Promise.all([startTraefik(host), startBridged(host, 'web', { network: 'proxy' })]);
-    await eventually(async () => assert.match(await host.run(curl(host, 'session')), /"role":null/));
-    assert.match(await host.run(curl(host, 'login', { password: PASSWORD })), /"role":"admin"/);
-  },
-);
+const { test } = lab({ name: 'page' }, async (host) => {
+  await Promise.all([importLabImage(host), host.agent(FLAGS)]);
+  await host.run(['sh', '-c', `echo ${PASSWORD} | ${WEIR} ui password`]);
+  // The page's address appears only now, as it does after a boot.
+  await host.docker('network', 'create', '--subnet', SUBNET, '--gateway', GATEWAY, 'proxy');
+  await Promise.all([startTraefik(host), startBridged(host, 'web', { network: 'proxy' })]);
+  await eventually(async () => assert.match(await host.run(curl(host, 'session')), /"role":null/));
+  assert.match(await host.run(curl(host, 'login', { password: PASSWORD })), /"role":"admin"/);
+});
 
 test('a cut from the page is in the history of the policy, and its drops arrive live', async (host) => {
   const flows = join(host.machine.folder, 'flows');

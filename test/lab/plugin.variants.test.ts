@@ -7,7 +7,7 @@ import { eventually } from '../../base/core/wait.test-support.ts';
 import { callApi, setPolicy } from './api.ts';
 import { addressOf, IMAGE, importLabImage, reachable, remove, start } from './containers.ts';
 import { driversOf, PLUGIN } from './driver.ts';
-import { CHECKOUT, LabHost } from './host.ts';
+import { CHECKOUT, type LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { disablePlugin, enablePlugin, pidOfPlugin, placeState, setPlugin } from './managed-plugin.ts';
 import { run, until } from './run.ts';
@@ -33,17 +33,14 @@ const ADMIT_TO_SERVICE = {
   ingress: [{ fromEndpoints: [{ matchLabels: { role: 'client' } }] }],
 };
 
-const plugin = lab(
-  () => LabHost.start({ name: 'plugin', dockerdFlags: ['--live-restore'] }),
-  async (host) => {
-    await importLabImage(host);
-    await createPlugin(host);
-    await enablePlugin(host);
-    await host.docker('network', 'create', ...DRIVERS, NETWORK);
-    for (const role of ROLES)
-      await start(host, role, { network: NETWORK, labels: [`role=${role}`], flags: ['--restart', 'always'] });
-  },
-);
+const plugin = lab({ name: 'plugin', dockerdFlags: ['--live-restore'] }, async (host) => {
+  await importLabImage(host);
+  await createPlugin(host);
+  await enablePlugin(host);
+  await host.docker('network', 'create', ...DRIVERS, NETWORK);
+  for (const role of ROLES)
+    await start(host, role, { network: NETWORK, labels: [`role=${role}`], flags: ['--restart', 'always'] });
+});
 
 /** Builds and installs the plugin from the checkout, as a user does. */
 async function createPlugin(host: LabHost): Promise<void> {

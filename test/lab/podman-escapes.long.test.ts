@@ -4,7 +4,6 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { statusOf } from './api.ts';
 import { IMAGE, importLabImage } from './containers.ts';
-import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { LabPodman } from './podman.ts';
 import { attempt, type Result, run } from './run.ts';
@@ -14,17 +13,14 @@ const IDLE = `--stop-timeout 0 ${IMAGE} sleep 600`;
 const CURL = 'curl -sf --connect-timeout 1.5';
 let podman: LabPodman;
 
-const shared = lab(
-  () => LabHost.start({ name: 'escapes' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    podman = await LabPodman.start(host);
-    await cli(`run -d --name bridged ${IDLE}`);
-    await cli('pod create --name open');
-    await cli('pod start open');
-  },
-);
+const shared = lab({ name: 'escapes' }, async (host) => {
+  await importLabImage(host);
+  await host.agent();
+  podman = await LabPodman.start(host);
+  await cli(`run -d --name bridged ${IDLE}`);
+  await cli('pod create --name open');
+  await cli('pod start open');
+});
 
 const cli = (line: string): Promise<string> => podman.run(...line.split(' '));
 const attemptCli = (line: string): Promise<Result> => podman.attempt(line.split(' '));

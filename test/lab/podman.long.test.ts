@@ -6,7 +6,6 @@ import type { api } from '../../base/core/index.ts';
 import { CniContainer, RELAY } from './cni.ts';
 import { IMAGE, importLabImage, reaches, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { LabPodman } from './podman.ts';
 import { run, until } from './run.ts';
@@ -21,18 +20,15 @@ const CURL = ['curl', '-gsf', '--noproxy', '*', '--connect-timeout', '1.5'];
 let podman: LabPodman;
 let web = '';
 
-const shared = lab(
-  () => LabHost.start({ name: 'podman' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    podman = await LabPodman.start(host);
-    await host.docker('network', 'create', ...DRIVERS, '--subnet', '10.99.0.0/24', 'shop');
-    web = await start(host, 'web', { network: 'shop', labels: ['weir.ingress=role=client:80'] });
-    await cli('network create -d weir shop');
-    await cli('network create -d weir --subnet 10.98.0.0/24 --subnet fd98::/64 own');
-  },
-);
+const shared = lab({ name: 'podman' }, async (host) => {
+  await importLabImage(host);
+  await host.agent();
+  podman = await LabPodman.start(host);
+  await host.docker('network', 'create', ...DRIVERS, '--subnet', '10.99.0.0/24', 'shop');
+  web = await start(host, 'web', { network: 'shop', labels: ['weir.ingress=role=client:80'] });
+  await cli('network create -d weir shop');
+  await cli('network create -d weir --subnet 10.98.0.0/24 --subnet fd98::/64 own');
+});
 
 const cli = (line: string, ...more: string[]): Promise<string> => podman.run(...line.split(' '), ...more);
 const serve = (name: string, flags: string): Promise<string> =>

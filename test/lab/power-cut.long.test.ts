@@ -3,19 +3,15 @@ import assert from 'node:assert/strict';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { statusOf } from './api.ts';
 import { importLabImage, start } from './containers.ts';
-import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { create } from './network-tests.ts';
 import { until } from './run.ts';
 
-const { test } = lab(
-  () => LabHost.start({ name: 'powercut' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await create(host, 'shop');
-  },
-);
+const { test } = lab({ name: 'powercut' }, async (host) => {
+  await importLabImage(host);
+  await host.agent();
+  await create(host, 'shop');
+});
 
 test('a container keeps its published port if the agent starts long after dockerd', async (host) => {
   await start(host, 'web', { network: 'shop', flags: ['-p', '8080:80', '--restart', 'always'] });

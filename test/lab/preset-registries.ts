@@ -1,9 +1,9 @@
 /** Registries with one package each, at the URLs of the public ones. */
 import { execFileSync } from 'node:child_process';
 import { createHash, generateKeyPairSync, sign } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { json, type Pages, redirect } from './preset-lab.ts';
 
 type Files = Record<string, string>;
@@ -12,17 +12,13 @@ export const sha256 = (data: string | Buffer): Buffer => createHash('sha256').up
 
 /** Returns the file `../out` that a command makes of these files. */
 export function packed(files: Files, command: string): Buffer {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-package-'));
-  try {
-    for (const [path, text] of Object.entries(files)) {
-      mkdirSync(dirname(join(folder, 'in', path)), { recursive: true, mode: 0o755 });
-      writeFileSync(join(folder, 'in', path), text);
-    }
-    execFileSync('sh', ['-c', command, 'sh', ...Object.keys(files)], { cwd: join(folder, 'in') });
-    return readFileSync(join(folder, 'out'));
-  } finally {
-    rmSync(folder, { recursive: true });
+  const folder = temporaryFolder();
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, 'in', path)), { recursive: true, mode: 0o755 });
+    writeFileSync(join(folder, 'in', path), text);
   }
+  execFileSync('sh', ['-c', command, 'sh', ...Object.keys(files)], { cwd: join(folder, 'in') });
+  return readFileSync(join(folder, 'out'));
 }
 
 const tarOf = (files: Files): Buffer => packed(files, 'tar -czf ../out "$@"');

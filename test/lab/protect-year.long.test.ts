@@ -9,7 +9,7 @@ import { statusOf } from './api.ts';
 import { addressOf, IMAGE, importLabImage } from './containers.ts';
 import { cannotConnect, isDropped, isNameRefused } from './denials.ts';
 import { DRIVER } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
 import { decide, entryId, fetches, HOST, openEntries, PUBLIC, ROUTER, startSites } from './protect-lab.ts';
@@ -24,14 +24,11 @@ let agent: Awaited<ReturnType<LabHost['agent']>>;
 let outside: Awaited<ReturnType<typeof startSites>>;
 after(() => lan[Symbol.asyncDispose]());
 
-const { test } = lab(
-  () => LabHost.start({ name: 'year' }),
-  async (host) => {
-    lan = await Lan.start('year-lan');
-    [agent] = await Promise.all([host.agent(), importLabImage(host)]);
-    outside = await startSites(lan, host);
-  },
-);
+const { test } = lab({ name: 'year' }, async (host) => {
+  lan = await Lan.start('year-lan');
+  [agent] = await Promise.all([host.agent(), importLabImage(host)]);
+  outside = await startSites(lan, host);
+});
 
 /** Writes the stack into a new clone, and starts it from there. */
 async function deploy(host: LabHost, image = IMAGE): Promise<void> {

@@ -1,14 +1,14 @@
 /** Tests scripts/quickstart with and without a running dockerd, and that --down removes everything. */
 import assert from 'node:assert/strict';
 import { DRIVERS } from './driver.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { eventually, lab } from './lab-test.ts';
 import { hideMachinesWeir, QUICKSTART, TIMEOUT } from './quickstart-lab.ts';
 
 const MATRIX =
   /app2 -> app1:80\s+allowed\s+allowed\s+allowed\napp3 -> app1:80\s+allowed\s+denied\s+allowed\n/;
 
-const quickstart = lab(() => LabHost.start({ name: 'quickstart' }), hideMachinesWeir);
+const quickstart = lab({ name: 'quickstart' }, hideMachinesWeir);
 
 async function expectNothingLeft(host: LabHost): Promise<void> {
   assert.doesNotMatch(await host.run(['ip', '-o', 'link']), /weir/);

@@ -9,7 +9,7 @@ import { envoyProgram } from '../support/peers.ts';
 import { callApi, setPolicy } from './api.ts';
 import { type Dual, IMAGE, importLabImage, startDual } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost, WEIR } from './host.ts';
+import { type LabHost, WEIR } from './host.ts';
 import { lab } from './lab-test.ts';
 import { until } from './run.ts';
 import { Client, dial, inside, Mirror, type Place, placeOf } from './sockets.ts';
@@ -83,14 +83,11 @@ async function checkChanges(host: LabHost, app: Place & Dual, web: Place & Dual)
   server.close();
 }
 
-lab(
-  () => LabHost.start({ name: 'requests-envoy' }),
-  async (host) => {
-    await importLabImage(host);
-    await host.agent();
-    await host.docker('network', 'create', ...DRIVERS, '--ipv6', 'shop');
-  },
-).test('Envoy takes over from HAProxy, enforces or refuses each rule, and gives way again', async (host) => {
+lab({ name: 'requests-envoy' }, async (host) => {
+  await importLabImage(host);
+  await host.agent();
+  await host.docker('network', 'create', ...DRIVERS, '--ipv6', 'shop');
+}).test('Envoy takes over from HAProxy, enforces or refuses each rule, and gives way again', async (host) => {
   const [app, web] = [await container(host, 'app'), await container(host, 'web')];
   using mirror = new Mirror(web, PORT);
   const check = async (engine: RegExp, keyed: string): Promise<void> => {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { api } from '../../base/core/index.ts';
 import { identified } from './api.ts';
 import { DRIVER } from './driver.ts';
-import { CHECKOUT, LabHost, WEIR } from './host.ts';
+import { CHECKOUT, type LabHost, WEIR } from './host.ts';
 import { importKafkaImage, MOCK_BROKER } from './kafka-mock.ts';
 import { lab } from './lab-test.ts';
 import { type Result, until } from './run.ts';
@@ -44,7 +44,7 @@ async function startExample(host: LabHost): Promise<void> {
   );
 }
 
-const example = lab(() => LabHost.start({ name: 'requests-example' }), startExample);
+const example = lab({ name: 'requests-example' }, startExample);
 
 function shell(host: LabHost, service: string, command: string): Promise<Result> {
   return host.attemptDocker('exec', `requests_${service}_1`, 'sh', '-c', command);

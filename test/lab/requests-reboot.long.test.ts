@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { peer } from '../support/peers.ts';
 import { identified } from './api.ts';
 import { DRIVER } from './driver.ts';
-import { CHECKOUT, LabHost } from './host.ts';
+import { CHECKOUT, type LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { type Result, run, until } from './run.ts';
 
@@ -53,7 +53,7 @@ async function startExample(host: LabHost): Promise<void> {
   await host.weir('policy', 'import', join(EXAMPLE, 'all-rules.yaml'));
 }
 
-const example = lab(() => LabHost.start({ name: 'requests-reboot' }), startExample);
+const example = lab({ name: 'requests-reboot' }, startExample);
 
 function shell(host: LabHost, service: string, command: string): Promise<Result> {
   return host.attemptDocker('exec', `requests_${service}_1`, 'sh', '-c', command);

@@ -1,6 +1,6 @@
 /** Tests rules on requests on every path of the datapath, and while rules, proxy and agent change. */
 import assert from 'node:assert/strict';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { after } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
@@ -12,7 +12,7 @@ import { watchDropsWithoutAgent } from './denials.ts';
 import { DRIVERS, PLUGIN_FOLDER } from './driver.ts';
 import type { LabHost } from './host.ts';
 import { createOnAll } from './network-tests.ts';
-import { killProxies } from './proxies.ts';
+import { killProxies, pidsOfProxy } from './proxies.ts';
 import { until } from './run.ts';
 import { scene, sharedCluster } from './scene.ts';
 import { Client, Mirror, type Place, placeOf } from './sockets.ts';
@@ -85,15 +85,9 @@ async function statusOf(host: LabHost): Promise<api.Component> {
   return (await callApi<api.Status>(host, '/v1/status')).components['requests']!;
 }
 
-function proxyPids(host: LabHost): number[] {
-  const folder = `/proc/${host.machine.pid}/root/run/weir/proxy/haproxy`;
-  const names = existsSync(folder) ? readdirSync(folder).filter((name) => name.endsWith('.pid')) : [];
-  return names.map((name) => Number.parseInt(name, 10)).filter((pid) => existsSync(`/proc/${pid}`));
-}
-
 requests.test('ingress rules hold on every path, and the server sees the client', async (host) => {
   // The proxy of an earlier file of the scene stays for some seconds after its last rule.
-  await eventually(() => assert.deepEqual(proxyPids(host), []));
+  await eventually(() => assert.deepEqual(pidsOfProxy(host, 'haproxy'), []));
   await setPolicy(
     host,
     ['web', 'old'].map((name) => rule(name, 'ingress', '/public/.*')),
@@ -113,7 +107,7 @@ requests.test('ingress rules hold on every path, and the server sees the client'
   }
   await check(own, '127.0.0.1', 8080, web);
   await check(cluster.hosts[1]!.machine, web.ipv4, PORT, web);
-  assert.match(readFileSync(`/proc/${proxyPids(host)[0]}/status`, 'utf8'), /^Uid:\t[1-9]/m);
+  assert.match(readFileSync(`/proc/${pidsOfProxy(host, 'haproxy')[0]}/status`, 'utf8'), /^Uid:\t[1-9]/m);
 });
 
 requests.test('egress rules hold on every path, also together with ingress rules', async (host) => {
@@ -218,14 +212,14 @@ requests.test.long('the proxy outlives the agent, and its device is created agai
   await setPolicy(host, [rule('web', 'ingress', '/public/.*')]);
   using client = new Client(app, web.ipv4, PORT);
   const allowed = await client.get('/public/a');
-  const pids = proxyPids(host);
+  const pids = pidsOfProxy(host, 'haproxy');
   await host.killAgent();
   try {
     await check(app, web.ipv4, PORT, web);
   } finally {
     await cluster.startAgent(0);
   }
-  assert.deepEqual([await client.get('/public/a'), proxyPids(host)], [allowed, pids]);
+  assert.deepEqual([await client.get('/public/a'), pidsOfProxy(host, 'haproxy')], [allowed, pids]);
 
   await host.run(['ip', 'link', 'delete', 'weirl7']);
   await check(app, web.ipv4, PORT, web);
@@ -275,7 +269,8 @@ requests.test(
     await closed;
     await until('the proxy and its device are gone', async () => {
       return (
-        proxyPids(host).length === 0 && (await host.attempt(['ip', 'link', 'show', 'weirl7'])).code !== 0
+        pidsOfProxy(host, 'haproxy').length === 0 &&
+        (await host.attempt(['ip', 'link', 'show', 'weirl7'])).code !== 0
       );
     });
     await eventually(async () => assert.equal((await statusOf(host)).message, 'no rules on requests apply'));

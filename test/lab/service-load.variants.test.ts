@@ -8,7 +8,7 @@ import { AgentService } from './agent-service.ts';
 import { callApi } from './api.ts';
 import { compile } from './compile.ts';
 import { IMAGE, importLabImage, remove, start } from './containers.ts';
-import { LabHost } from './host.ts';
+import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import type { Load } from './load-client.ts';
 import { LoadClient } from './load.ts';
@@ -30,15 +30,12 @@ const LABEL = `weir.service=web:${PORT}`;
 const BACKENDS = { a: 'web-a', b: 'web-b', c: 'web-c' };
 
 let agent: AgentService;
-const services = lab(
-  () => LabHost.start({ name: 'load' }),
-  async (host) => {
-    await importLabImage(host, [await compile(host, 'talk')]);
-    agent = await AgentService.start(host);
-    await create(host, 'app');
-    await start(host, 'client', { network: 'app', command: ['sleep', '1d'] });
-  },
-);
+const services = lab({ name: 'load' }, async (host) => {
+  await importLabImage(host, [await compile(host, 'talk')]);
+  agent = await AgentService.start(host);
+  await create(host, 'app');
+  await start(host, 'client', { network: 'app', command: ['sleep', '1d'] });
+});
 
 /** Returns the service's address when it has three healthy backends. */
 function addressOf(host: LabHost): Promise<string> {

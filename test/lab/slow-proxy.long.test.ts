@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { setPolicy, statusOf } from './api.ts';
 import { IMAGE, start } from './containers.ts';
-import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { create } from './network-tests.ts';
 import { until } from './run.ts';
@@ -30,15 +29,12 @@ const ruleFor = (request: object): object[] => [
   },
 ];
 
-const slow = lab(
-  () => LabHost.start({ name: 'slow-proxy' }),
-  async (host) => {
-    await Promise.all([host.image(IMAGE), host.agent()]);
-    await create(host, 'shop');
-    await start(host, 'web', { network: 'shop', labels: ['role=web'] });
-    await setPolicy(host, ruleFor({ method: 'GET' }));
-  },
-);
+const slow = lab({ name: 'slow-proxy' }, async (host) => {
+  await Promise.all([host.image(IMAGE), host.agent()]);
+  await create(host, 'shop');
+  await start(host, 'web', { network: 'shop', labels: ['role=web'] });
+  await setPolicy(host, ruleFor({ method: 'GET' }));
+});
 
 slow.test('a proxy that takes long to load rules is a warning until it has them', async (host) => {
   const requests = async () => (await statusOf(host)).components.requests!;

@@ -69,8 +69,7 @@ test('with an MTU of 1380, running and new containers keep IPv6 when the encrypt
     assert.deepEqual(mtus, ['1280', '1280', '1264']);
   });
   await startServer(second, 'new');
-  await first.killAgent();
-  await cluster.startAgent(0);
+  await cluster.restartAgent(0);
   await expectTraffic(first, second, [...addresses, await addressOf(second, 'new', 'shop', 6)]);
 });
 

@@ -175,8 +175,7 @@ project.test(
       const endpoints = await other.weirJson<api.Endpoint[]>('endpoint', 'list');
       return endpoints.some(({ identity }) => identity.id === common[0]);
     });
-    await other.killAgent();
-    await cluster.startAgent(1);
+    await cluster.restartAgent(1);
     assert.deepEqual(await numbers(), both);
     await other.docker('rm', '-f', 'during');
     assert.deepEqual(await numbers(), common);

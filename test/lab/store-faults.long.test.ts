@@ -4,30 +4,27 @@ import { statusOf } from './api.ts';
 import { allAdmitted, isDenied } from './bridge-lab.ts';
 import { importLabImage, remove } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost, WEIR } from './host.ts';
+import { type LabHost, WEIR } from './host.ts';
 import { lab } from './lab-test.ts';
 import { entryId, fetches, startService } from './protect-lab.ts';
 
 const STATE = '/var/lib/weir';
 const NETWORKS = { plain: [], own: DRIVERS };
 
-const { test } = lab(
-  () => LabHost.start({ name: 'store' }),
-  async (host) => {
-    await host.run(['sh', '-ec', `mkdir -p ${STATE}; mount -t tmpfs -o size=4m none ${STATE}`]);
-    await Promise.all([importLabImage(host), host.agent()]);
-    for (const [network, flags] of Object.entries(NETWORKS)) {
-      await host.docker('network', 'create', ...flags, network);
-      for (const role of ['web', 'db']) await startService(host, `${role}-${network}`, { network });
-    }
-    await host.weir('protect', 'shop', '--yes');
-    for (const network of Object.keys(NETWORKS)) {
-      await fetches(host, `shop-web-${network}-1`, `db-${network}`);
-      await entryId(host, `new shop/web-${network} shop/db-${network} 80/tcp`);
-    }
-    await host.weir('protect', 'shop', '--enforce', '--yes');
-  },
-);
+const { test } = lab({ name: 'store' }, async (host) => {
+  await host.run(['sh', '-ec', `mkdir -p ${STATE}; mount -t tmpfs -o size=4m none ${STATE}`]);
+  await Promise.all([importLabImage(host), host.agent()]);
+  for (const [network, flags] of Object.entries(NETWORKS)) {
+    await host.docker('network', 'create', ...flags, network);
+    for (const role of ['web', 'db']) await startService(host, `${role}-${network}`, { network });
+  }
+  await host.weir('protect', 'shop', '--yes');
+  for (const network of Object.keys(NETWORKS)) {
+    await fetches(host, `shop-web-${network}-1`, `db-${network}`);
+    await entryId(host, `new shop/web-${network} shop/db-${network} 80/tcp`);
+  }
+  await host.weir('protect', 'shop', '--enforce', '--yes');
+});
 
 /** Asserts that `web` is denied a port of its database. It needs no DNS, which may need the agent. */
 async function denies(host: LabHost, network: string, port: number): Promise<void> {

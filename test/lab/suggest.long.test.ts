@@ -196,8 +196,7 @@ suggest.test('credentials are hidden, and their rules allow the requests', async
 suggest.test(
   'clients of a published port are suggested, and a restart of an agent is reported',
   async (host) => {
-    await cluster.hosts[1]!.killAgent();
-    await cluster.startAgent(1);
+    await cluster.restartAgent(1);
     await start(host, 'site', {
       network: NETWORK,
       flags: ['-p', '8080:80', '-p', '8081:81', '-p', '8082:82'],

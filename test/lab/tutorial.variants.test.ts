@@ -5,16 +5,13 @@ import { join } from 'node:path';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { codeBlocksOf, runStep, stepsOf } from './document-steps.ts';
 import { DRIVER } from './driver.ts';
-import { CHECKOUT, LabHost } from './host.ts';
+import { CHECKOUT } from './host.ts';
 import { lab } from './lab-test.ts';
 
-const tutorial = lab(
-  () => LabHost.start({ name: 'tutorial' }),
-  async (host) => {
-    await host.image('busybox'); // the lab has no registry
-    await host.agent();
-  },
-);
+const tutorial = lab({ name: 'tutorial' }, async (host) => {
+  await host.image('busybox'); // the lab has no registry
+  await host.agent();
+});
 
 tutorial.test('each command of the tutorial prints the result that the page shows', async (host) => {
   const folder = join(host.machine.folder, 'shop');

@@ -6,7 +6,7 @@ import { agentSocketOf } from './api.ts';
 import { assertAccessible, visit, type Visit } from './browser.ts';
 import { addressOf, IMAGE, start } from './containers.ts';
 import { DRIVERS } from './driver.ts';
-import { LabHost, WEIR } from './host.ts';
+import { type LabHost, WEIR } from './host.ts';
 import { isLong, lab } from './lab-test.ts';
 import { until } from './run.ts';
 
@@ -17,14 +17,11 @@ let agent: Awaited<ReturnType<LabHost['agent']>>;
 let web = '';
 
 after(() => browser?.[Symbol.asyncDispose]());
-const ui = lab(
-  () => LabHost.start({ name: 'ui', prefersNewDockerd: !isLong }),
-  async (host) => {
-    [agent] = await Promise.all([host.agent(), host.image(IMAGE)]);
-    browser = await visit(agentSocketOf(host));
-    await browser.page.goto(`${browser.url}#view=map`);
-  },
-);
+const ui = lab({ name: 'ui', prefersNewDockerd: !isLong }, async (host) => {
+  [agent] = await Promise.all([host.agent(), host.image(IMAGE)]);
+  browser = await visit(agentSocketOf(host));
+  await browser.page.goto(`${browser.url}#view=map`);
+});
 
 async function status(host: LabHost, client: string, path = '/'): Promise<string> {
   const curl = ['curl', '-sm', '1', '-o', '/dev/null', '-w', '%{http_code}', `http://${web}${path}`];

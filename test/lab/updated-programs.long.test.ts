@@ -1,10 +1,10 @@
 /** Updates the programs that outlive the agent, as a package manager does: a new file takes the name of the old one. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { chmodSync, copyFileSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, copyFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { after } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { statusOf } from './api.ts';
 import { ClusterLab } from './cluster-lab.ts';
@@ -17,7 +17,7 @@ import { pidsOfProxy } from './proxies.ts';
 import { until } from './run.ts';
 
 const PATH = `${process.env['PATH']}:/usr/sbin`;
-const folder = mkdtempSync(join(tmpdir(), 'weir-programs-'));
+const folder = temporaryFolder();
 chmodSync(folder, 0o755);
 process.env['PATH'] = `${folder}:${PATH}`;
 
@@ -49,10 +49,7 @@ const { test } = lab(
     await until('the containers are connected', () => reaches(second, 'app', web));
   },
 );
-after(async () => {
-  await cluster[Symbol.asyncDispose]();
-  rmSync(folder, { recursive: true });
-});
+after(() => cluster[Symbol.asyncDispose]());
 
 /** Returns the files that the status calls old. */
 async function oldFilesOf(host: LabHost): Promise<string[]> {
@@ -64,8 +61,7 @@ async function oldFilesOf(host: LabHost): Promise<string[]> {
 }
 
 async function restart(at: number): Promise<void> {
-  await cluster.hosts[at]!.killAgent();
-  await cluster.startAgent(at, []);
+  await cluster.restartAgent(at, []);
 }
 
 test('the status names updated programs until a restart of the agent has replaced their processes', async (host) => {

@@ -1,10 +1,10 @@
 /** Block lists with their real programs, on single packets and on a veth pair. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { silentLog, Supervisor } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import * as kernel from '../../base/kernel/index.ts';
@@ -34,7 +34,7 @@ function frameFrom(source: string): Buffer {
 /** A host with the uplink eth0, whose peer is `wire`. */
 class Host implements AsyncDisposable {
   readonly bpffs = scratchBpffs();
-  readonly folder = mkdtempSync(join(tmpdir(), 'weir-block-'));
+  readonly folder = temporaryFolder();
   readonly metrics = kernel.BpfMap.create({
     type: kernel.MAP_TYPE.percpuArray,
     name: 'weir_metrics',
@@ -128,7 +128,6 @@ class Host implements AsyncDisposable {
     ip('link delete eth0');
     this.metrics.close();
     this.bpffs[Symbol.dispose]();
-    rmSync(this.folder, { recursive: true });
   }
 }
 

@@ -1,6 +1,6 @@
 /** DNS messages (RFC 1035), and a model of the queries that the datapath answers. */
 import { ipFamily } from '../../base/core/index.ts';
-import { ipBytes } from '../support/packet.ts';
+import { ipBytes, words } from '../support/packet.ts';
 
 export const TYPE = { A: 1, SOA: 6, MX: 15, TXT: 16, AAAA: 28, OPT: 41, ANY: 255 } as const;
 export const FLAG = {
@@ -14,12 +14,6 @@ const [HEADER, POINTER, TTL] = [12, 0xc00c, 5];
 const [NO_ERROR, NAME_ERROR] = [0, 3];
 const MAX_NAME = 70;
 export const MAX_MESSAGE = 184;
-
-export function words(...values: number[]): Buffer {
-  const bytes = Buffer.alloc(values.length * 2);
-  values.forEach((value, i) => bytes.writeUInt16BE(value, i * 2));
-  return bytes;
-}
 
 /** An EDNS record (RFC 6891) with `length` bytes of options. */
 export function options(length = 0): Buffer {

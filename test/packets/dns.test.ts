@@ -1,8 +1,8 @@
 import { CASTS } from '../support/cast.ts';
-import { Packet } from '../support/packet.ts';
+import { Packet, words } from '../support/packet.ts';
 import { delivered, leaving, packetFrom, pass, runCases } from './case.ts';
 import type { Case } from './case.ts';
-import { FLAG, options, query, response, TYPE, unknownName, words } from './dns-message.ts';
+import { FLAG, options, query, response, TYPE, unknownName } from './dns-message.ts';
 import type { Rig } from './rig.ts';
 
 const [FRONT, BACK, OTHER] = [2, 3, 4];

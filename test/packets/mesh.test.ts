@@ -31,7 +31,6 @@ const rig = new Rig();
 const real = new RealArrivals(rig);
 before(() => real.open(['mesh', 'inside']));
 after(() => {
-  real.close();
   rig.close();
 });
 

@@ -2,10 +2,9 @@
 import { execFileSync } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import type { Event } from '../../bpf/index.ts';
 import { until } from '../lab/run.ts';
 import { is6, Packet } from '../support/packet.ts';
@@ -64,7 +63,7 @@ function tag(header: Buffer, isIpv6: boolean, identity: number): void {
 
 export class RealArrivals {
   readonly #rig: Rig;
-  readonly #folder = mkdtempSync(join(tmpdir(), 'weir-tun-'));
+  readonly #folder = temporaryFolder();
   readonly #program = join(this.#folder, 'tun-write');
 
   constructor(rig: Rig) {
@@ -82,10 +81,6 @@ export class RealArrivals {
       ip(`link set ${name} up`);
       await this.#rig.attach('from_wireguard', name);
     }
-  }
-
-  close(): void {
-    rmSync(this.#folder, { recursive: true });
   }
 
   /** Makes a frame arrive without its Ethernet header. Returns its events. */

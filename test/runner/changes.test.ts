@@ -20,8 +20,8 @@ function commit(root: string, day: number, edits: Record<string, string>): void 
   execFileSync('sh', ['-c', script], { cwd: root, env, stdio: 'pipe' });
 }
 
-test('the changes are those since a base or since main, and the latest of a clean clone those of a day', (context) => {
-  const root = exampleCheckout(context, {});
+test('the changes are those since a base or since main, and the latest of a clean clone those of a day', () => {
+  const root = exampleCheckout({});
   commit(root, 10, { first: '' });
   commit(root, 12, { old: '' });
   commit(root, 20, { recent: '' });

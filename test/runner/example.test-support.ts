@@ -1,7 +1,6 @@
 /** Small checkouts for the tests of the runner. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { TestContext } from 'node:test';
 import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 
 export function writeFiles(root: string, files: Record<string, string>): void {
@@ -12,8 +11,8 @@ export function writeFiles(root: string, files: Record<string, string>): void {
 }
 
 /** Returns a folder with these files, which is removed after the test. */
-export function exampleCheckout(context: TestContext, files: Record<string, string>): string {
-  const root = temporaryFolder(context);
+export function exampleCheckout(files: Record<string, string>): string {
+  const root = temporaryFolder();
   writeFiles(root, files);
   return root;
 }

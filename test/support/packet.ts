@@ -126,7 +126,7 @@ export function ipBytes(address: string): Buffer {
   return is6(address) ? bytes : bytes.subarray(12);
 }
 
-function words(...values: number[]): Buffer {
+export function words(...values: number[]): Buffer {
   const bytes = Buffer.alloc(values.length * 2);
   values.forEach((value, i) => bytes.writeUInt16BE(value, i * 2));
   return bytes;

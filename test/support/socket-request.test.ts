@@ -1,17 +1,16 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import { socketRequest } from './socket-request.ts';
 
 test('a request gets its response although the server closes its idle connections at that moment', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-request-'));
+  const folder = temporaryFolder();
   const socketPath = join(folder, 'api.sock');
   const used = new Set<Socket>();
   const server = createServer(({ socket }, response) => {
@@ -19,10 +18,7 @@ test('a request gets its response although the server closes its idle connection
     else response.end('ok');
     used.add(socket);
   });
-  context.after(() => {
-    server.close().closeAllConnections();
-    rmSync(folder, { recursive: true });
-  });
+  context.after(() => server.close().closeAllConnections());
   await once(server.listen(socketPath), 'listening');
   for (const path of ['/first', '/second']) {
     assert.equal(await text(await socketRequest(socketPath, path)), 'ok');

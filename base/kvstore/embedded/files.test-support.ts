@@ -1,20 +1,24 @@
 /** Embedded stores in temporary folders. */
-import { mkdtempSync, readdirSync, readlinkSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readlinkSync } from 'node:fs';
 import path from 'node:path';
+import { after } from 'node:test';
+import { temporaryFolder } from '../../core/folder.test-support.ts';
 import { silentLog } from '../../core/index.ts';
 import { openEmbeddedStore } from './embedded-store.ts';
 
-const root = mkdtempSync(path.join(tmpdir(), 'weir-store-'));
-process.on('exit', () => rmSync(root, { recursive: true }));
-let made = 0;
-
 /** Returns a path in a folder that does not exist yet. */
-export const newFile = (): string => path.join(root, String(++made), 'store.json');
+export const newFile = (): string => path.join(temporaryFolder(), 'new', 'store.json');
 
 /** Opens a store, and adds its warnings to the list. */
 export function open(file: string, warnings: string[] = []): ReturnType<typeof openEmbeddedStore> {
   return openEmbeddedStore({ file, log: { ...silentLog, warn: (text) => void warnings.push(text) } });
+}
+
+/** Opens an empty store, which is closed after the current test or file. */
+export function temporaryStore(): ReturnType<typeof openEmbeddedStore> {
+  const opened = open(newFile());
+  after(async () => (await opened).close());
+  return opened;
 }
 
 /** Returns the keys that a store has after it is opened. */

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fs from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import {
   adoptedKeys,
   isOwnFile,
@@ -140,9 +140,8 @@ test("rules replace neither a user's own ones, nor labels that other services sh
   refused('x: &all\n  labels: { a: b }\nservices:\n  web:\n    <<: *all\n', /anchor/);
 });
 
-test('a written file keeps its mode and the links to it, and one that is not UTF-8 is refused', (t) => {
-  const folder = fs.mkdtempSync(join(tmpdir(), 'weir-files-'));
-  t.after(() => fs.rmSync(folder, { recursive: true }));
+test('a written file keeps its mode and the links to it, and one that is not UTF-8 is refused', () => {
+  const folder = temporaryFolder();
   const [file, link] = [join(folder, 'real.yaml'), join(folder, 'compose.yaml')];
   fs.writeFileSync(file, 'old', { mode: 0o640 });
   fs.symlinkSync(file, link);

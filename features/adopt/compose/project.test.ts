@@ -1,24 +1,14 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
-import test, { type TestContext } from 'node:test';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import test from 'node:test';
+import { folderWith } from '../../../base/core/folder.test-support.ts';
 import type { ContainerSummary } from '../../../driver/index.ts';
 import { CONFIG_HASH, PROJECT, SERVICE } from '../docker.ts';
 import { upCommand } from './commands.ts';
 import { withDrivers } from './files.ts';
 import { fileFor } from './includes.ts';
 import { findProjects, listProjects } from './project.ts';
-
-function folderWith(t: TestContext, files: Record<string, string>): string {
-  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'weir-project-')));
-  t.after(() => rmSync(folder, { recursive: true }));
-  for (const [name, text] of Object.entries(files)) {
-    mkdirSync(dirname(join(folder, name)), { recursive: true });
-    writeFileSync(join(folder, name), text);
-  }
-  return folder;
-}
 
 function started(folder: string, files: string[], name = 'shop', Created = 1): ContainerSummary {
   const Labels = {
@@ -34,8 +24,8 @@ const PLAIN = { isUsualName: true, program: 'docker compose', services: [], cont
 const commands = (containers: ContainerSummary[]) =>
   listProjects(containers, {}).map((each) => upCommand(each, PLAIN));
 
-test("a project's usual command has -f only if its containers were started with other files than the usual ones", (t) => {
-  const folder = folderWith(t, { 'compose.yaml': '', 'my prod.yaml': '' });
+test("a project's usual command has -f only if its containers were started with other files than the usual ones", () => {
+  const folder = folderWith({ 'compose.yaml': '', 'my prod.yaml': '' });
   assert.deepEqual(commands([started(folder, ['compose.yaml'])]), ['docker compose up -d']);
   const newer = started(folder, ['compose.yaml', 'my prod.yaml'], 'shop', 2);
   assert.deepEqual(commands([newer, started(folder, ['compose.yaml'])]), [
@@ -43,8 +33,8 @@ test("a project's usual command has -f only if its containers were started with 
   ]);
 });
 
-test("weir's own override belongs to a project whether or not its containers were started with it", (t) => {
-  const folder = folderWith(t, {
+test("weir's own override belongs to a project whether or not its containers were started with it", () => {
+  const folder = folderWith({
     'compose.yaml': '',
     'compose.override.yaml': withDrivers(undefined, ['default'])!,
   });
@@ -55,7 +45,7 @@ test("weir's own override belongs to a project whether or not its containers wer
   assert.deepEqual(filesOf(['compose.yaml', 'compose.override.yaml']), [[1, 'default']]);
 });
 
-test('COMPOSE_FILE is read from .env as people write it', (t) => {
+test('COMPOSE_FILE is read from .env as people write it', () => {
   const lines = [
     'COMPOSE_FILE=a.yml:b.yml',
     '\uFEFFexport COMPOSE_FILE="a.yml:b.yml"\r',
@@ -63,7 +53,7 @@ test('COMPOSE_FILE is read from .env as people write it', (t) => {
     "COMPOSE_PATH_SEPARATOR=,\nCOMPOSE_FILE='a.yml,b.yml'",
   ];
   for (const line of lines) {
-    const folder = folderWith(t, { '.env': `${line}\n`, 'compose.yaml': '' });
+    const folder = folderWith({ '.env': `${line}\n`, 'compose.yaml': '' });
     const [project] = findProjects([], { folder }, {});
     assert.deepEqual(
       [project?.files, project?.namedBy],
@@ -73,8 +63,8 @@ test('COMPOSE_FILE is read from .env as people write it', (t) => {
   }
 });
 
-test('a folder has the projects that were started there, also for a user in a folder below', (t) => {
-  const folder = folderWith(t, { 'compose.yaml': '', 'src/a': '', 'other/compose.yaml': '' });
+test('a folder has the projects that were started there, also for a user in a folder below', () => {
+  const folder = folderWith({ 'compose.yaml': '', 'src/a': '', 'other/compose.yaml': '' });
   const containers = [started(folder, ['compose.yaml'], 'a'), started(folder, ['compose.yaml'], 'b')];
   const names = (at: string, name?: string) =>
     findProjects(containers, { folder: join(folder, at), name }, {}).map((each) => each.name);
@@ -91,8 +81,8 @@ test('a container that only has the labels of an image that Compose has built is
   );
 });
 
-test('an entry that a file includes is changed in the included file', (t) => {
-  const folder = folderWith(t, {
+test('an entry that a file includes is changed in the included file', () => {
+  const folder = folderWith({
     'compose.yaml': 'include: [{ path: [db/a.yaml] }, compose.yaml]\nnetworks: { front: }\n',
     'db/a.yaml': 'include: [b.yaml]\n',
     'db/b.yaml': 'networks: { back: }\n',

@@ -1,12 +1,12 @@
 /** The bouncer against a local API that fails as CrowdSec's does. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { silentLog } from '../../../base/core/index.ts';
 import { sized } from '../../../base/core/long.test-support.ts';
 import { Entries, tooMany } from '../entries.ts';
@@ -57,11 +57,8 @@ async function start(
     response.writeHead(status).end(JSON.stringify(body));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  const folder = mkdtempSync(join(tmpdir(), 'weir-bouncer-'));
-  context.after(() => {
-    server.close();
-    rmSync(folder, { recursive: true });
-  });
+  const folder = temporaryFolder();
+  context.after(() => server.close());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const api = { url, keyFile: join(folder, 'key'), userAgent: 'test' };
   writeFileSync(api.keyFile, 'key');

@@ -40,7 +40,7 @@ async function serve(context: TestContext): Promise<Crowdsec> {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   context.after(() => void server.close());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const api = { url, keyFile: join(temporaryFolder(context), 'key'), userAgent: 'test' };
+  const api = { url, keyFile: join(temporaryFolder(), 'key'), userAgent: 'test' };
   writeFileSync(api.keyFile, 'key\n');
   const crowdsec: Crowdsec = { api, requests: [], stream: { new: null, deleted: null }, list: null };
   return crowdsec;

@@ -18,8 +18,8 @@ const entriesOf = (lists: DomainLists, list: string): string[] =>
 const differences = async (lists: DomainLists): Promise<number> =>
   (await lists.comparison().differences(new AbortController().signal)).length;
 
-test('an emptied list has no file, and each change is announced', async (context) => {
-  const folder = temporaryFolder(context);
+test('an emptied list has no file, and each change is announced', async () => {
+  const folder = temporaryFolder();
   const lists = await DomainLists.open(folder);
   await clear(lists, 'a');
   await add(lists, 'a', 'ads.test');
@@ -27,8 +27,8 @@ test('an emptied list has no file, and each change is announced', async (context
   assert.deepEqual([lists.onChange.count, lists.lists().size, readdirSync(folder)], [2, 0, []]);
 });
 
-test('a file with a changed name in it is unreadable, until its list is deleted', async (context) => {
-  const folder = temporaryFolder(context);
+test('a file with a changed name in it is unreadable, until its list is deleted', async () => {
+  const folder = temporaryFolder();
   const path = join(folder, 'a.domains');
   await add(await DomainLists.open(folder), 'a', 'ads.test');
   writeFileSync(path, readFileSync(path, 'latin1').replace('ads', 'add'), 'latin1');
@@ -39,8 +39,8 @@ test('a file with a changed name in it is unreadable, until its list is deleted'
   assert.deepEqual([lists.unreadable.size, readdirSync(folder)], [0, ['other.list']]);
 });
 
-test('a file that was deleted or could not be written is a difference until it is saved again', async (context) => {
-  const folder = temporaryFolder(context);
+test('a file that was deleted or could not be written is a difference until it is saved again', async () => {
+  const folder = temporaryFolder();
   const path = join(folder, 'a.domains');
   await add(await DomainLists.open(folder), 'a', 'ads.test');
   const lists = await DomainLists.open(folder);
@@ -56,8 +56,8 @@ test('a file that was deleted or could not be written is a difference until it i
   assert.deepEqual(entriesOf(await DomainLists.open(folder), 'a'), ['ads.test', 'more.test']);
 });
 
-test('a check says what lifts an entry, and nothing if another list still blocks the name', async (context) => {
-  const lists = await DomainLists.open(temporaryFolder(context));
+test('a check says what lifts an entry, and nothing if another list still blocks the name', async () => {
+  const lists = await DomainLists.open(temporaryFolder());
   await add(lists, 'a', 'ads.test');
   await add(lists, 'a', '@@||mine.ads.test^');
   await add(lists, EXEMPT, 'own.ads.test');
@@ -75,7 +75,7 @@ test('a check says what lifts an entry, and nothing if another list still blocks
 
 test('an entry that is added again keeps its later end, and the expiry waits only for entries that have one', async (context) => {
   const clock = stopClock(context);
-  const lists = await DomainLists.open(temporaryFolder(context));
+  const lists = await DomainLists.open(temporaryFolder());
   await add(lists, 'lasting', 'a.test');
   assert.equal(await lists.removeExpired(), undefined);
   for (const seconds of [10, 60, 30]) await add(lists, 'a', 'ads.test', Date.now() / 1000 + seconds);
@@ -85,22 +85,22 @@ test('an entry that is added again keeps its later end, and the expiry waits onl
   assert.deepEqual([await lists.removeExpired(), [...lists.lists().keys()]], [undefined, ['lasting']]);
 });
 
-test('an entry is listed so that adding the text gives the same one', async (context) => {
-  const lists = await DomainLists.open(temporaryFolder(context));
+test('an entry is listed so that adding the text gives the same one', async () => {
+  const lists = await DomainLists.open(temporaryFolder());
   const texts = ['ads.test', '|only.test^', '||zip^', '@@|one.test^'];
   for (const text of texts) await add(lists, 'a', text);
   assert.deepEqual(entriesOf(lists, 'a'), texts);
 });
 
-test('a change counts the domains that it adds and removes', async (context) => {
-  const lists = await DomainLists.open(temporaryFolder(context));
+test('a change counts the domains that it adds and removes', async () => {
+  const lists = await DomainLists.open(temporaryFolder());
   await add(lists, 'a', 'one.test');
   assert.deepEqual(await add(lists, 'a', 'two.test'), { added: 1, removed: 0 });
   assert.deepEqual(await clear(lists, 'a'), { added: 0, removed: 2 });
 });
 
-test('a deleted file is noticed after each write, but not once its list is gone', async (context) => {
-  const folder = temporaryFolder(context);
+test('a deleted file is noticed after each write, but not once its list is gone', async () => {
+  const folder = temporaryFolder();
   const lists = await DomainLists.open(folder);
   await add(lists, 'a', 'ads.test');
   rmSync(join(folder, 'a.domains'));
@@ -112,7 +112,7 @@ test('a deleted file is noticed after each write, but not once its list is gone'
 
 test('an entry blocks until its end, and a lasting one is listed without an end', async (context) => {
   const clock = stopClock(context);
-  const lists = await DomainLists.open(temporaryFolder(context));
+  const lists = await DomainLists.open(temporaryFolder());
   await add(lists, 'a', 'ads.test', Date.now() / 1000 + 60);
   await add(lists, 'a', 'lasting.test');
   assert.deepEqual(
@@ -126,8 +126,8 @@ test('an entry blocks until its end, and a lasting one is listed without an end'
   assert.equal(lists.blocker('ads.test'), undefined);
 });
 
-test('a blocked top-level domain does not block the container of that name', async (context) => {
-  const lists = await DomainLists.open(temporaryFolder(context));
+test('a blocked top-level domain does not block the container of that name', async () => {
+  const lists = await DomainLists.open(temporaryFolder());
   await add(lists, 'a', '||zip^');
   assert.deepEqual([lists.blocker('a.zip')?.entry, lists.blocker('zip')], ['||zip^', undefined]);
 });

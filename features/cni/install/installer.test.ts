@@ -1,24 +1,15 @@
 import assert from 'node:assert/strict';
-import {
-  appendFileSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import type { api } from '../../../base/core/index.ts';
 import { RELAY_PROGRAM } from '../relay-program.ts';
 import { InstalledFiles } from './installed-files.ts';
 import { Installer, type InstallerOptions } from './installer.ts';
 
-class Host implements Disposable {
-  readonly root = mkdtempSync(join(tmpdir(), 'weir-cni-'));
+class Host {
+  readonly root = temporaryFolder();
 
   installer(change: Partial<InstallerOptions> = {}): Installer {
     const hasNetwork = (name: string): boolean => name !== 'missing';
@@ -52,16 +43,12 @@ class Host implements Disposable {
   list(folder = ''): string[] {
     return readdirSync(this.at(folder), { recursive: true, encoding: 'utf8' }).toSorted();
   }
-
-  [Symbol.dispose](): void {
-    rmSync(this.root, { recursive: true });
-  }
 }
 
 const changes = ({ files }: api.CniInstallation): string[] => files.map(({ change }) => change);
 
 test('a second installation changes nothing, and the removal leaves nothing', async () => {
-  using host = new Host();
+  const host = new Host();
   assert.deepEqual(changes(await host.install({ networks: ['shop'] })), ['written', 'written', 'written']);
   assert.deepEqual(changes(await host.install({ networks: ['shop'] })), ['none', 'none', 'none']);
   assert.equal(statSync(host.at('opt/bin/weir')).mode & 0o777, 0o755);
@@ -77,13 +64,13 @@ test('a second installation changes nothing, and the removal leaves nothing', as
 });
 
 test('an installation without a network writes only the programs', async () => {
-  using host = new Host();
+  const host = new Host();
   await host.install({});
   assert.deepEqual(host.list(), ['cni-files', 'netavark', 'netavark/weir', 'opt', 'opt/bin', 'opt/bin/weir']);
 });
 
 test('the default network changes only on request', async () => {
-  using host = new Host();
+  const host = new Host();
   host.put('conf/10-flannel.conflist', '{"name":"flannel"}');
   assert.equal((await host.install({ networks: ['shop'] })).default?.network, 'flannel');
   assert.equal((await host.install({ networks: ['shop'], default: true })).default?.network, 'shop');
@@ -97,12 +84,12 @@ test('the default network changes only on request', async () => {
 });
 
 test('the first of several networks becomes the default of an empty folder', async () => {
-  using host = new Host();
+  const host = new Host();
   assert.equal((await host.install({ networks: ['shop', 'app'] })).default?.network, 'shop');
 });
 
 test('an edited configuration is kept by an installation, and renamed by the removal', async () => {
-  using host = new Host();
+  const host = new Host();
   await host.install({ networks: ['shop'] });
   appendFileSync(host.at('conf/90-weir-shop.conflist'), '\n');
   assert.equal(changes(await host.install({ networks: ['shop'], default: true })).at(-1), 'kept');
@@ -118,7 +105,7 @@ for (const [what, path, text, isDefault] of [
   ['a file that sorts before the requested default', 'conf/00-multus.conf', '{"name":"multus"}', true],
 ] as const)
   test(`an installation beside ${what} is refused, and writes nothing`, async () => {
-    using host = new Host();
+    const host = new Host();
     host.put(path, text);
     await assert.rejects(host.install({ networks: ['shop'], default: isDefault }), {
       code: 'CNI_FILE_CONFLICT',
@@ -127,7 +114,7 @@ for (const [what, path, text, isDefault] of [
   });
 
 test('a missing network, another run-dir and the managed plugin are refused', async () => {
-  using host = new Host();
+  const host = new Host();
   await assert.rejects(host.install({ networks: ['missing'] }), { hint: /weir network create missing/ });
   await assert.rejects(host.install({}, { runDir: '/run/other' }), { code: 'CNI_NOT_INSTALLABLE' });
   await assert.rejects(host.install({}, { isManagedPlugin: true }), { code: 'CNI_NOT_INSTALLABLE' });
@@ -135,13 +122,13 @@ test('a missing network, another run-dir and the managed plugin are refused', as
 });
 
 test('a folder that cannot be written is reported with its path', async () => {
-  using host = new Host();
+  const host = new Host();
   host.put('opt', 'a file');
   await assert.rejects(host.install({}), { code: 'CNI_FILE_UNWRITABLE', message: /opt\/bin/ });
 });
 
 test('the refresh replaces the relay of another version, but no other program', async () => {
-  using host = new Host();
+  const host = new Host();
   host.put('older', 'CNI weir plugin v0.1.0');
   await host.install({}, { program: host.at('older') });
   host.put('netavark/weir', 'a wrapper');

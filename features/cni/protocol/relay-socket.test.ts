@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { silentLog } from '../../../base/core/index.ts';
 import type { Answer, Call } from './call.ts';
 import { VERSIONS } from './cni-request.ts';
@@ -13,14 +13,14 @@ import { RelaySocket } from './relay-socket.ts';
 const RELAY = fileURLToPath(new URL('../../../cni/relay', import.meta.url));
 
 function setUp(context: TestContext, answer: (call: Call, obstacle: unknown) => Answer) {
-  const runDir = mkdtempSync(join(tmpdir(), 'weir-relay-'));
+  const runDir = temporaryFolder();
   const calls: Call[] = [];
   const handle = async (call: Call, obstacle?: unknown): Promise<Answer> => (
     calls.push(call),
     answer(call, obstacle)
   );
   const socket = new RelaySocket({ runDir, handle, log: silentLog });
-  context.after(() => socket.close().then(() => rmSync(runDir, { recursive: true })));
+  context.after(() => socket.close());
   const relay = (command: string, input = '', args: string[] = []): Promise<[number | null, string]> =>
     new Promise((resolve) => {
       const env = { WEIR_RUN_DIR: runDir, CNI_COMMAND: command, OTHER: 'secret' };

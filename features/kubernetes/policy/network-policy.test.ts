@@ -1,9 +1,9 @@
 /** Compares the verdicts on random NetworkPolicies with a model that follows the text of Kubernetes' API reference. */
 import assert from 'node:assert/strict';
-import { BlockList, isIPv6 } from 'node:net';
 import test from 'node:test';
 import { sized } from '../../../base/core/long.test-support.ts';
 import * as fc from '../../../base/core/random.test-support.ts';
+import { contains } from '../../../base/core/ranges.test-support.ts';
 import type { Direction } from '../../../policy/index.ts';
 import { HOST, OTHER_HOST, type Pod, TestNode } from './node.test-support.ts';
 
@@ -112,13 +112,6 @@ function selects({ matchLabels = {}, matchExpressions = [] }: Selector, labels: 
   );
 }
 
-function isWithin(cidr: string, address: string): boolean {
-  const [base = '', length] = cidr.split('/');
-  const [list, family] = [new BlockList(), isIPv6(base) ? 'ipv6' : 'ipv4'] as const;
-  list.addSubnet(base, Number(length), family);
-  return isIPv6(base) === isIPv6(address) && list.check(address, family);
-}
-
 function isPeer(
   { podSelector = {}, namespaceSelector, ipBlock: block }: Peer,
   namespace: string,
@@ -127,8 +120,8 @@ function isPeer(
   if (block !== undefined)
     return (
       address !== CONTAINER &&
-      isWithin(block.cidr, address) &&
-      !block.except?.some((cidr) => isWithin(cidr, address))
+      contains(block.cidr, address) &&
+      !block.except?.some((cidr) => contains(cidr, address))
     );
   const pod = PODS.find((each) => each.address === address);
   if (pod === undefined || !selects(podSelector, pod.labels)) return false;

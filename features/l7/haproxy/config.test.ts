@@ -61,8 +61,8 @@ test('a secret in a query replaces its parameter and no header, and is removed f
   ]);
 });
 
-test('the first file named haproxy counts, and is examined again after a problem or a change', (context) => {
-  const [first, second] = [temporaryFolder(context), temporaryFolder(context)];
+test('the first file named haproxy counts, and is examined again after a problem or a change', () => {
+  const [first, second] = [temporaryFolder(), temporaryFolder()];
   const path = join(second, 'haproxy');
   const install = (text: string): void => writeFileSync(path, `#!/bin/sh\n${text}`, { mode: 0o755 });
   const find = (): unknown => findHaproxy(['', join(first, 'none'), first, second]);

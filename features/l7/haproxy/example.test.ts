@@ -1,10 +1,10 @@
 /** Compares the files in `example/` with what the code generates, so that a change of the code shows its effect in review. */
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { FAILURES_MAP, FAILURES_TEXT } from './causes.ts';
 import { ChangedNames } from './haproxy.ts';
 import { haproxyConfig } from './config.ts';
@@ -24,24 +24,20 @@ const SLOT_FRONTEND = /^frontend (http|tls)(\d+)\.map\n(?: .*\n)+/gm;
 
 /** Takes the steps of `Haproxy.apply`, without a process. */
 function generate(): { config: string; maps: Map<string, string[]> } {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-haproxy-'));
-  try {
-    const sites = new InterceptionPlanner().plan(EXAMPLE_SLOTS, PEM);
-    const slots = new Map(EXAMPLE_SLOTS.map((slot) => [slot, slotLines(slot)]));
-    assert.deepEqual(
-      [sites, ...slots.values()].flatMap(({ problems }) => problems),
-      [],
-    );
-    const [names, setup] = [new ChangedNames(folder), new SavedTlsSetup(folder)];
-    names.add(EXAMPLE_SLOTS);
-    setup.cover(sites);
-    return {
-      config: haproxyConfig({ ...HOST, changedNames: names.all, tls: setup.current }),
-      maps: new Map([...joinMaps(slots), ...sites.maps]),
-    };
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  const folder = temporaryFolder();
+  const sites = new InterceptionPlanner().plan(EXAMPLE_SLOTS, PEM);
+  const slots = new Map(EXAMPLE_SLOTS.map((slot) => [slot, slotLines(slot)]));
+  assert.deepEqual(
+    [sites, ...slots.values()].flatMap(({ problems }) => problems),
+    [],
+  );
+  const [names, setup] = [new ChangedNames(folder), new SavedTlsSetup(folder)];
+  names.add(EXAMPLE_SLOTS);
+  setup.cover(sites);
+  return {
+    config: haproxyConfig({ ...HOST, changedNames: names.all, tls: setup.current }),
+    maps: new Map([...joinMaps(slots), ...sites.maps]),
+  };
 }
 
 /** Returns the text of each file by its name, without empty maps. */

@@ -58,7 +58,7 @@ function simulateProcesses(context: TestContext) {
 }
 
 async function setUp(context: TestContext, more: Partial<EngineOptions> = {}) {
-  const [folder, supervisor, log] = [temporaryFolder(context), new ManualSupervisor(), recordingLog()];
+  const [folder, supervisor, log] = [temporaryFolder(), new ManualSupervisor(), recordingLog()];
   const processes = simulateProcesses(context);
   /** The answers on new connections, by a word of their command, and the number of commands that fail next. */
   const haproxy = { events: '', clients: '', slots: '', failures: 0, commands: [] as string[] };

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import type { RequestRecord } from '../engine.ts';
 import { McpStreams } from './mcp-streams.ts';
@@ -20,7 +19,7 @@ const SESSIONS = [
 ];
 
 test("a denied call ends only its client's event streams to that server, once for calls at the same time", async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-l7-'));
+  const folder = temporaryFolder();
   const [path, ended] = [join(folder, 'control.sock'), [] as number[]];
   const answer = (command: string): string => {
     const id = Number(/0x\d+/.exec(command)?.[0]);
@@ -31,10 +30,7 @@ test("a denied call ends only its client's event streams to that server, once fo
     );
   };
   const server = createServer((socket) => socket.once('data', (data) => socket.end(answer(String(data)))));
-  context.after(() => {
-    server.close();
-    rmSync(folder, { recursive: true });
-  });
+  context.after(() => server.close());
   await once(server.listen(path), 'listening');
   const record = sketchOf<RequestRecord>({
     client: { address: '10.210.0.2' },

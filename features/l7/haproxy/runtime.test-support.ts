@@ -15,7 +15,7 @@ const COMMAND = /^(?:.* <<\n[^]*?\n\n|.*(?<! <<)\n)/;
 
 /** Listens until the test ends, and returns the path of the socket. */
 export async function serveSocket(context: TestContext, serve: (socket: Socket) => void): Promise<string> {
-  const path = join(temporaryFolder(context), 'control.sock');
+  const path = join(temporaryFolder(), 'control.sock');
   const server = createServer((socket) => {
     context.after(() => socket.destroy());
     serve(socket.on('error', () => socket.destroy()));
@@ -52,7 +52,7 @@ export class Runtime {
   }
 
   static async start(context: TestContext): Promise<Runtime> {
-    const runtime = new Runtime(temporaryFolder(context));
+    const runtime = new Runtime(temporaryFolder());
     runtime.#socket = await serveSocket(context, (socket) => runtime.#serve(socket));
     return runtime;
   }

@@ -20,7 +20,7 @@ const SOME: TlsNeeds = {
   spareOrigins: [origin('spare')],
 };
 
-test('the setup of TLS changes only for a further list, certificate or origin', (context) => {
+test('the setup of TLS changes only for a further list, certificate or origin', () => {
   const cases: [Partial<TlsNeeds>, boolean][] = [
     [NONE, false],
     [
@@ -32,13 +32,13 @@ test('the setup of TLS changes only for a further list, certificate or origin', 
     [{ origins: [origin('spare'), origin('new')] }, true],
   ];
   for (const [needs, isChanged] of cases) {
-    const setup = new SavedTlsSetup(join(temporaryFolder(context), 'new'));
+    const setup = new SavedTlsSetup(join(temporaryFolder(), 'new'));
     assert.deepEqual([setup.cover(SOME), setup.cover({ ...SOME, ...needs })], [true, isChanged]);
   }
 });
 
 test('the next agent continues with the setup of TLS only if its process runs and all its files exist', async (context) => {
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   const { kill, ended } = idleProcess(context, folder);
   const files = ['c.pem', 'o.pem', 'k.pem', 'spare.pem'].map((name) => join(folder, 'work', name));
   const isKept = (missing?: string): boolean => {
@@ -61,8 +61,8 @@ function slotWith(...headerMatches: HeaderMatch[]): Slot[] {
   return [{ number: 1, kind: 'http', ingress: { filter, isAudited: false } }];
 }
 
-test('only a further header that a rule or a secret changes needs a new process, and the next agent has it too', (context) => {
-  const folder = join(temporaryFolder(context), 'new');
+test('only a further header that a rule or a secret changes needs a new process, and the next agent has it too', () => {
+  const folder = join(temporaryFolder(), 'new');
   const names = new ChangedNames(folder);
   const usual = names.all;
   const changing = (name: string): HeaderMatch => ({ name, value: '', mismatch: 'ADD' });
@@ -76,8 +76,8 @@ test('only a further header that a rule or a secret changes needs a new process,
   assert.deepEqual(new ChangedNames(folder).all, [...usual, 'x-c', 'x-d']);
 });
 
-test('the next agent reads the log from the position that was saved, or from the start if that is damaged', (context) => {
-  const folder = temporaryFolder(context);
+test('the next agent reads the log from the position that was saved, or from the start if that is damaged', () => {
+  const folder = temporaryFolder();
   new ReadPosition(join(folder, 'no process has started')).save();
   Object.assign(new ReadPosition(folder), { time: 1234 }).save();
   assert.equal(new ReadPosition(folder).time, 1234);

@@ -16,7 +16,7 @@ const RELOADED = '{"reloaded":true}\n';
 
 /** The proxy has the ID of this process or of its parent, and answers each line with `reply`. */
 async function setUp(context: TestContext) {
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   const proxy = { pid: process.pid, reply: RELOADED, sockets: [] as Socket[] };
   mkdirSync(workFolder(folder));
   for (const pid of [process.pid, process.ppid]) {

@@ -1,19 +1,15 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer, type Server } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
+import { listenAnywhere } from '../../../base/core/port.test-support.ts';
 import { End, settled } from '../sockets.test-support.ts';
 import { servePlainHttp } from './plain-http.ts';
 import { connectionTo } from './target.test-support.ts';
 
 const HOST = 'Host: a.example\r\n';
 const GET = `GET /a HTTP/1.1\r\n${HOST}`;
-
-async function portOf(server: Server): Promise<number> {
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  return (server.address() as AddressInfo).port;
-}
 
 /** Sends one request to a proxy that answers with `reply`. */
 async function exchange(head: string, reply: string): Promise<Record<'sent' | 'answer' | 'failure', string>> {
@@ -22,14 +18,14 @@ async function exchange(head: string, reply: string): Promise<Record<'sent' | 'a
     socket.on('error', () => {}).on('data', (bytes) => (result.sent += bytes.toString()));
     socket.once('data', () => socket.end(reply));
   });
-  const proxy = { host: '127.0.0.1', port: await portOf(upstream), credentials: 'me:hush' };
+  const proxy = { host: '127.0.0.1', port: await listenAnywhere(upstream), credentials: 'me:hush' };
   const connector = createServer({ allowHalfOpen: true, pauseOnConnect: true }, (socket) =>
     servePlainHttp(socket, {
       ...{ name: 'a.example', port: 80, proxy, onSuccess: () => {} },
       onFailure: ({ reason }) => (result.failure = reason),
     }),
   );
-  result.answer = await text(connect(await portOf(connector), '127.0.0.1').end(`${head}\r\n`)).catch(
+  result.answer = await text(connect(await listenAnywhere(connector), '127.0.0.1').end(`${head}\r\n`)).catch(
     () => 'reset',
   );
   await Promise.all([connector, upstream].map((server) => once(server.close(), 'close')));

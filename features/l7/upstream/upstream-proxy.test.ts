@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { SyntheticAddresses } from './upstream-proxy.ts';
 
-test('each name has its own address, which survives a restart and is freed only when it is unused', (context) => {
-  const folder = temporaryFolder(context);
+test('each name has its own address, which survives a restart and is freed only when it is unused', () => {
+  const folder = temporaryFolder();
   const names = Array.from({ length: 254 }, (_, at) => `n${at}.example`);
   const first = new SyntheticAddresses(folder, '198.18.0.0/24');
   const addresses = names.map((name) => first.of(name));
@@ -22,8 +22,8 @@ test('each name has its own address, which survives a restart and is freed only 
   assert.equal(readdirSync(folder).length, 1);
 });
 
-test('addresses stay while half of the range is free, and a freed name gets an address again', (context) => {
-  const folder = temporaryFolder(context);
+test('addresses stay while half of the range is free, and a freed name gets an address again', () => {
+  const folder = temporaryFolder();
   const addresses = new SyntheticAddresses(folder, '198.18.0.0/29');
   const first = ['a', 'b', 'c', 'a'].map((name) => addresses.of(name));
   addresses.collect(() => false);

@@ -1,12 +1,10 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { Listeners, silentLog } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { until } from '../../../base/core/wait.test-support.ts';
-import { openEmbeddedStore } from '../../../base/kvstore/index.ts';
+import { temporaryStore } from '../../../base/kvstore/embedded/files.test-support.ts';
 import { CONTAINERS } from '../../../cluster/index.ts';
 import type { Owner } from '../../../network/datapath/index.ts';
 import type { EndpointDatapath } from '../../../network/endpoint/index.ts';
@@ -19,8 +17,8 @@ const NETWORK = { id: 'n1', name: 'shop', isSpanned: true } as const;
 
 /** Returns a host with one container, in a cluster whose other hosts have many. */
 async function openHost(context: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-containers-'));
-  const store = await openEmbeddedStore({ file: join(folder, 'store.json'), log: silentLog });
+  const folder = temporaryFolder();
+  const store = await temporaryStore();
   const value = { name: 'web', network: 'shop', identity: 300, labels: [], host: '192.0.2.1' };
   await store.apply(
     Array.from({ length: OTHERS }, (_, at) => ({
@@ -56,8 +54,6 @@ async function openHost(context: TestContext) {
   );
   context.after(async () => {
     containers.close();
-    await store.close();
-    rmSync(folder, { recursive: true });
   });
   return { containers, endpoints, connected, confirmations };
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { monotonicClock } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
@@ -23,8 +23,8 @@ function deviceOf(generation: number, ...connected: string[]): WireguardDevice {
   return { generation, publicKey: 'own', ifindex: generation, connected: new Set(connected) };
 }
 
-function keyFolder(t: TestContext): string {
-  return join(temporaryFolder(t), 'keys');
+function keyFolder(): string {
+  return join(temporaryFolder(), 'keys');
 }
 
 test('a host that answers no probes is not reported as a missing key or a blocked port', (t) => {
@@ -90,8 +90,8 @@ test('a missing key is a problem after seven seconds, and stays one until no hos
   }
 });
 
-test('a key is private, stays the same, and is replaced if its file is damaged', async (t) => {
-  const folder = keyFolder(t);
+test('a key is private, stays the same, and is replaced if its file is damaged', async () => {
+  const folder = keyFolder();
   const key = await loadKey(folder, 1);
   assert.deepEqual(
     [folder, key.file].map((path) => statSync(path).mode & 0o777),
@@ -104,8 +104,8 @@ test('a key is private, stays the same, and is replaced if its file is damaged',
   assert.deepEqual(await loadKey(folder, 1), replaced);
 });
 
-test('only the keys of generations in use are kept, and no folder without any', async (t) => {
-  const folder = keyFolder(t);
+test('only the keys of generations in use are kept, and no folder without any', async () => {
+  const folder = keyFolder();
   deleteOtherKeys(folder, [1]);
   for (const generation of [1, 2, 3]) await loadKey(folder, generation);
   deleteOtherKeys(folder, [2, 3]);

@@ -1,8 +1,5 @@
 /** When the tasks of the encryption run, with stand-ins for the devices. */
 import assert from 'node:assert/strict';
-import { mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { Listeners, monotonicClock, silentLog, type TaskOptions } from '../../../base/core/index.ts';
@@ -23,7 +20,7 @@ function mockNetlink({ mock }: TestContext, steps: string[]) {
 
 function openEncryption(context: TestContext) {
   const [steps, tasks] = [[] as string[], [] as TaskOptions[]];
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   const links = mockNetlink(context, steps);
   const world = { now: 0 };
   context.mock.method(monotonicClock, 'now', () => world.now);
@@ -107,7 +104,7 @@ test('a change of the setting, the hosts or the links wakes the tasks, and the e
 test('a removal without devices forgets no program, and closes its socket', async (context) => {
   const steps: string[] = [];
   mockNetlink(context, steps);
-  const folder = mkdtempSync(join(tmpdir(), 'weir-keys-'));
+  const folder = temporaryFolder();
   const object = { forget: (name: string) => void steps.push(`forget ${name}`) };
   await removeEncryption(sketchOf<EncryptionOptions['datapath']>({ object }), folder);
   assert.deepEqual(steps, ['close netlink']);

@@ -1,17 +1,14 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { loadKey } from './encryption.ts';
 import { setKey } from './wireguard.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'weir-wg-'));
+const folder = temporaryFolder();
 const path = process.env['PATH'];
-after(() => {
-  process.env['PATH'] = path;
-  rmSync(folder, { recursive: true });
-});
+after(() => (process.env['PATH'] = path));
 
 test('wg reads the key from a pipe, because AppArmor may allow it no file', async () => {
   const script = `#!/bin/sh\n[ -p "$4" ] || { echo 'fopen: Permission denied' >&2; exit 1; }\ncat "$4" >${folder}/read`;

@@ -15,7 +15,7 @@ function targetOf(fd: number | string): string | undefined {
 
 /** `sent` returns the messages since its last call, and `held` counts the descriptors of `file` that are still open. */
 function open(context: TestContext, isRunning = false) {
-  const path = join(temporaryFolder(context), 'socket');
+  const path = join(temporaryFolder(), 'socket');
   const messages: string[] = [];
   const isFile = (fd: number | string): boolean => targetOf(fd)?.endsWith(path) === true;
   const send: Send = (message, descriptors = []) => {

@@ -18,7 +18,7 @@ const PID = 7;
 /** Returns a connected link. The test plays the resolver with `send` and `received`, which leaves out the pings. */
 async function openLink(context: TestContext, reply: () => Promise<unknown>) {
   context.mock.method(DescriptorSocket, 'connect', () => ({ close: () => {} }));
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   const server = createServer().listen(join(folder, controlSocket(PID)));
   const accepted = once(server, 'connection');
   const process = {

@@ -36,7 +36,7 @@ function read(reader: LogReader): string[] {
 }
 
 function open(context: TestContext) {
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   const work = workFolder(folder);
   mkdirSync(work);
   const onWritten = context.mock.fn();

@@ -10,8 +10,8 @@ import { LearnedNames, RefusedNames } from './learned-names.ts';
 
 const HOUR_MS = 3_600_000;
 
-function rig(t: { after: (end: () => void) => void }) {
-  const folder = temporaryFolder(t);
+function rig() {
+  const folder = temporaryFolder();
   const path = join(folder, 'names');
   const state = {
     now: 0,
@@ -64,8 +64,8 @@ function addSaved(names: LearnedNames, container = 'bot', ttl = 60): void {
   names.save();
 }
 
-test('removes only expired names of a container that has ended, also if another one is connected to the address', async (t) => {
-  const { state, allowed, open } = rig(t);
+test('removes only expired names of a container that has ended, also if another one is connected to the address', async () => {
+  const { state, allowed, open } = rig();
   const names = open();
   names.add('short.example', ['198.51.100.1', '198.51.100.2'], 60, 'bot');
   names.add('long.example', ['198.51.100.1'], 7200, 'bot');
@@ -75,8 +75,8 @@ test('removes only expired names of a container that has ended, also if another 
   assert.deepEqual([...allowed], ['long.example 198.51.100.1']);
 });
 
-test('an address stays allowed as long as a container that has resolved it runs', async (t) => {
-  const { state, allowed, open } = rig(t);
+test('an address stays allowed as long as a container that has resolved it runs', async () => {
+  const { state, allowed, open } = rig();
   const names = open();
   for (const container of ['job', 'nginx', 'cron']) names.add('api.example', ['198.51.100.1'], 60, container);
   names.add('other.example', ['198.51.100.2'], 60, 'job');
@@ -93,8 +93,8 @@ test('an address stays allowed as long as a container that has resolved it runs'
   assert.deepEqual([...allowed], []);
 });
 
-test('a running container keeps its latest expired addresses, and those to which it is connected', async (t) => {
-  const { state, allowed, open } = rig(t);
+test('a running container keeps its latest expired addresses, and those to which it is connected', async () => {
+  const { state, allowed, open } = rig();
   const names = open();
   state.running = new Set(['bot']);
   for (let at = 0; at < 3000; at++) {
@@ -109,8 +109,8 @@ test('a running container keeps its latest expired addresses, and those to which
     assert.ok(allowed.has(`bucket.example ${address}`), address);
 });
 
-test('keeps a name that is resolved again while expired ones are collected', async (t) => {
-  const { state, allowed, open } = rig(t);
+test('keeps a name that is resolved again while expired ones are collected', async () => {
+  const { state, allowed, open } = rig();
   const names = open();
   names.add('api.example', ['198.51.100.1'], 60, 'bot');
   state.now = HOUR_MS;
@@ -120,8 +120,8 @@ test('keeps a name that is resolved again while expired ones are collected', asy
   assert.equal(names.list().length, 1);
 });
 
-test('an address stays allowed for the whole time to live of each answer', async (t) => {
-  const { state, allowed, open } = rig(t);
+test('an address stays allowed for the whole time to live of each answer', async () => {
+  const { state, allowed, open } = rig();
   const names = open();
   names.add('api.example', ['198.51.100.1'], 3600, 'bot');
   state.now = 2_000_000;
@@ -131,8 +131,8 @@ test('an address stays allowed for the whole time to live of each answer', async
   assert.deepEqual([...allowed], ['api.example 198.51.100.1']);
 });
 
-test('an expired address stays allowed after a restart until its container has ended', async (t) => {
-  const { state, allowed, open } = rig(t);
+test('an expired address stays allowed after a restart until its container has ended', async () => {
+  const { state, allowed, open } = rig();
   addSaved(open());
   allowed.clear();
   state.now = HOUR_MS;
@@ -146,8 +146,8 @@ test('an expired address stays allowed after a restart until its container has e
   assert.deepEqual([...allowed], []);
 });
 
-test('a container cannot fill the maps of the host with addresses', async (t) => {
-  const { state, allowed, open } = rig(t);
+test('a container cannot fill the maps of the host with addresses', async () => {
+  const { state, allowed, open } = rig();
   const names = open();
   const addresses = Array.from({ length: 300 }, (_, at) => `198.51.${at >> 8}.${at & 0xff}`);
   for (let at = 0; at < 100; at++) names.add(`n${at}.example`, addresses, 60, 'bot');
@@ -161,8 +161,8 @@ test('a container cannot fill the maps of the host with addresses', async (t) =>
   assert.deepEqual([...allowed], ['new.example 198.51.100.1']);
 });
 
-test('the file does not grow while the same names are resolved again and again', async (t) => {
-  const { state, open, path } = rig(t);
+test('the file does not grow while the same names are resolved again and again', async () => {
+  const { state, open, path } = rig();
   const names = open();
   addSaved(names);
   const { size } = statSync(path);
@@ -174,8 +174,8 @@ test('the file does not grow while the same names are resolved again and again',
   assert.ok(statSync(path).size < 4 * size);
 });
 
-test('the file does not grow with containers that have ended while another one is connected', async (t) => {
-  const { state, allowed, open, path } = rig(t);
+test('the file does not grow with containers that have ended while another one is connected', async () => {
+  const { state, allowed, open, path } = rig();
   const names = open();
   state.connected = new Set(['198.51.100.1']);
   state.running = new Set(['job']);
@@ -190,8 +190,8 @@ test('the file does not grow with containers that have ended while another one i
   assert.ok(statSync(path).size < 4 * size);
 });
 
-test('allows the names that were known before a restart, except for an incomplete line', (t) => {
-  const { allowed, open, path } = rig(t);
+test('allows the names that were known before a restart, except for an incomplete line', () => {
+  const { allowed, open, path } = rig();
   addSaved(open());
   appendFileSync(path, '{"name":"torn.exa');
   allowed.clear();
@@ -212,8 +212,8 @@ function rotate(
   });
 }
 
-test('at the limit of a container, the oldest expired addresses of its largest name make room', async (t) => {
-  const { state, allowed, open } = rig(t);
+test('at the limit of a container, the oldest expired addresses of its largest name make room', async () => {
+  const { state, allowed, open } = rig();
   const names = open();
   state.connected = new Set(['198.18.0.1']);
   names.add('once.example', ['198.51.100.1'], 1, 'bot');
@@ -235,8 +235,8 @@ test('at the limit of a container, the oldest expired addresses of its largest n
   assert.deepEqual([...allowed].sort(), before.sort(), 'after a restart');
 });
 
-test('a name is refused while no address has expired, and allowed again afterwards', (t) => {
-  const { state, open } = rig(t);
+test('a name is refused while no address has expired, and allowed again afterwards', () => {
+  const { state, open } = rig();
   const names = open();
   state.running = new Set(['bot']);
   assert.deepEqual(rotate(names, state, 'bucket.example', [0, 8193]), ['198.18.32.0']);
@@ -250,16 +250,16 @@ test('a name is refused while no address has expired, and allowed again afterwar
   assert.deepEqual(names.refused(), []);
 });
 
-test('addresses of names in no rule make room before they expire', (t) => {
-  const { state, open } = rig(t);
+test('addresses of names in no rule make room before they expire', () => {
+  const { state, open } = rig();
   const names = open();
   rotate(names, state, 'crawled.test', [0, 8192]);
   assert.deepEqual(names.add('api.example', ['198.51.100.1'], 60, 'bot'), []);
   assert.ok(names.has({ name: 'api.example', address: '198.51.100.1', container: 'bot' }));
 });
 
-test('in a full map, expired addresses of all containers make room', (t) => {
-  const { state, open } = rig(t);
+test('in a full map, expired addresses of all containers make room', () => {
+  const { state, open } = rig();
   const names = open();
   Object.assign(state, { mapSize: 100, running: new Set(['bot', 'other']) });
   rotate(names, state, 'bucket.example', [0, 100]);
@@ -269,8 +269,8 @@ test('in a full map, expired addresses of all containers make room', (t) => {
   assert.deepEqual(names.add('api.example', ['198.51.100.1'], 60, 'other'), []);
 });
 
-test('a name has an address until the last container has lost it', async (t) => {
-  const { state, open } = rig(t);
+test('a name has an address until the last container has lost it', async () => {
+  const { state, open } = rig();
   const names = open();
   names.add('api.example', ['198.51.100.2', '198.51.100.1'], 60, 'job');
   names.add('api.example', ['198.51.100.2'], 7200, 'bot');
@@ -289,8 +289,8 @@ test('a name has an address until the last container has lost it', async (t) => 
   assert.deepEqual(restarted.all(), []);
 });
 
-test('a repeated answer is not written again, and one after an incomplete line is not lost', (t) => {
-  const { open, path } = rig(t);
+test('a repeated answer is not written again, and one after an incomplete line is not lost', () => {
+  const { open, path } = rig();
   appendFileSync(path, '{"name":"torn.exa');
   const names = open();
   names.load();
@@ -305,8 +305,8 @@ test('a repeated answer is not written again, and one after an incomplete line i
   ]);
 });
 
-test('at its limit, a container can renew its addresses, but neither uses those of others nor takes room from them', (t) => {
-  const { state, open } = rig(t);
+test('at its limit, a container can renew its addresses, but neither uses those of others nor takes room from them', () => {
+  const { state, open } = rig();
   const names = open();
   names.add('old.example', ['198.51.100.1'], 1, 'other');
   state.now = 2_000;
@@ -322,8 +322,8 @@ test('at its limit, a container can renew its addresses, but neither uses those 
   assert.equal(names.all().length, 8193);
 });
 
-test('a crowded container keeps the addresses to which it is connected, also before the first collection', async (t) => {
-  const { state, allowed, open } = rig(t);
+test('a crowded container keeps the addresses to which it is connected, also before the first collection', async () => {
+  const { state, allowed, open } = rig();
   const names = open();
   state.connected = new Set(['198.18.0.0']);
   names.add(
@@ -341,8 +341,8 @@ test('a crowded container keeps the addresses to which it is connected, also bef
   );
 });
 
-test('a repeated answer keeps an address from making room, and a full map allows the new one afterwards', (t) => {
-  const { state, allowed, open } = rig(t);
+test('a repeated answer keeps an address from making room, and a full map allows the new one afterwards', () => {
+  const { state, allowed, open } = rig();
   const names = open();
   state.mapSize = 2;
   names.add('api.example', ['198.51.100.1', '198.51.100.2'], 60, 'bot');
@@ -353,8 +353,8 @@ test('a repeated answer keeps an address from making room, and a full map allows
   assert.deepEqual([...allowed], ['api.example 198.51.100.1', 'new.example 198.51.100.3']);
 });
 
-test('another error than a full map refuses the address, and removes none', (t) => {
-  const { state, allowed, open } = rig(t);
+test('another error than a full map refuses the address, and removes none', () => {
+  const { state, allowed, open } = rig();
   const names = open();
   names.add('api.example', ['198.51.100.1'], 60, 'bot');
   Object.assign(state, { now: 61_000, error: new Error('no memory'), running: new Set(['bot']) });
@@ -387,15 +387,15 @@ test('the latest 1,000 refusals are listed while they are valid and their contai
   );
 });
 
-test('an address that is only renewed does not take the last free place of a container', (t) => {
-  const names = rig(t).open();
+test('an address that is only renewed does not take the last free place of a container', () => {
+  const names = rig().open();
   const addresses = Array.from({ length: 8191 }, (_, at) => `198.18.${at >> 8}.${at & 0xff}`);
   names.add('bucket.example', addresses, 60, 'bot');
   assert.deepEqual(names.add('bucket.example', ['198.18.0.0', '198.19.0.0'], 7200, 'bot'), []);
 });
 
-test('a single address that was removed does not come back after a restart', async (t) => {
-  const { state, allowed, open } = rig(t);
+test('a single address that was removed does not come back after a restart', async () => {
+  const { state, allowed, open } = rig();
   const names = open();
   names.add('long.example', ['198.51.100.1'], 7200, 'bot');
   names.add('short.example', ['198.51.100.2'], 60, 'bot');

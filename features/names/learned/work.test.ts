@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { silentLog } from '../../../base/core/index.ts';
 import { ERRNO, MapFullError } from '../../../base/kernel/index.ts';
@@ -14,8 +14,8 @@ const addresses = (length: number): string[] =>
   Array.from({ length }, (_, at) => `198.18.${at >> 8}.${at & 0xff}`);
 
 /** `steps` returns the calls to the datapath since its last call. */
-function rig(context: TestContext) {
-  const folder = temporaryFolder(context);
+function rig() {
+  const folder = temporaryFolder();
   const [path, calls, state] = [join(folder, 'names'), [] as string[], { now: 0, isFull: false }];
   const add = (): void => {
     calls.push('add');
@@ -33,8 +33,8 @@ function rig(context: TestContext) {
   return { names, state, steps: () => calls.splice(0), inode: () => statSync(path).ino };
 }
 
-test('a repeated answer, and a collection that finds nothing, touch neither the datapath nor the file', async (context) => {
-  const { names, steps, inode } = rig(context);
+test('a repeated answer, and a collection that finds nothing, touch neither the datapath nor the file', async () => {
+  const { names, steps, inode } = rig();
   names.add('api.example', [ADDRESS], 60, 'bot');
   names.save();
   const before = inode();
@@ -43,8 +43,8 @@ test('a repeated answer, and a collection that finds nothing, touch neither the 
   assert.deepEqual([steps(), inode()], [['add'], before]);
 });
 
-test('an expired address is removed only for the container that has ended', async (context) => {
-  const { names, state, steps } = rig(context);
+test('an expired address is removed only for the container that has ended', async () => {
+  const { names, state, steps } = rig();
   for (const container of ['job', 'bot']) names.add('api.example', [ADDRESS], 60, container);
   steps();
   state.now = 3_600_000;
@@ -52,14 +52,14 @@ test('an expired address is removed only for the container that has ended', asyn
   assert.deepEqual([steps(), names.all().length], [['connections', 'remove job'], 1]);
 });
 
-test('a full map in which nothing can be evicted is not tried again', (context) => {
-  const { names, state, steps } = rig(context);
+test('a full map in which nothing can be evicted is not tried again', () => {
+  const { names, state, steps } = rig();
   state.isFull = true;
   assert.deepEqual([names.add('api.example', [ADDRESS], 60, 'bot'), steps()], [[ADDRESS], ['add']]);
 });
 
-test('a crowded host reads its connections at each collection, and for answers every five seconds', async (context) => {
-  const { names, state, steps } = rig(context);
+test('a crowded host reads its connections at each collection, and for answers every five seconds', async () => {
+  const { names, state, steps } = rig();
   names.add('bucket.example', addresses(8192), 60, 'bot');
   assert.deepEqual(steps(), ['add', 'connections']);
   const stepsAt = (now: number): string[] => {

@@ -6,8 +6,8 @@ import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { stateFile } from '../state-file.ts';
 import { afterWatching, NOTE_MS, type Outage, Outages } from './outages.ts';
 
-test('the next agent finds the time in which none has run, and a short pause is no outage', async (context) => {
-  const folder = temporaryFolder(context);
+test('the next agent finds the time in which none has run, and a short pause is no outage', async () => {
+  const folder = temporaryFolder();
   const path = join(folder, 'outages.json');
   const startAt = async (now: number): Promise<Outage[]> => {
     const outages = new Outages(stateFile(path), () => now);

@@ -201,7 +201,7 @@ test('past the limit of a host, all further entries are one', async () => {
 });
 
 test('open entries outlast a restart, and a damaged file only causes a warning', async (context) => {
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   const [path, log] = [join(folder, 'review.json'), { warn: context.mock.fn() }];
   const [site, next] = [await enforcedSite(), await enforcedSite()];
   site.connect(DB_WEB);
@@ -213,7 +213,7 @@ test('open entries outlast a restart, and a damaged file only causes a warning',
 });
 
 test('a new entry is saved at once, and a change of only its count after ten minutes or at the end', async (context) => {
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   let now = 0;
   context.mock.method(performance, 'now', () => now);
   const [site, path] = [await enforcedSite(), join(folder, 'review.json')];
@@ -267,7 +267,7 @@ test('allowing a blocked domain is refused too if a container has refused its lo
 });
 
 test('a file of another version is skipped, and what a crash has left beside it is removed', async (context) => {
-  const folder = temporaryFolder(context);
+  const folder = temporaryFolder();
   const [path, log] = [join(folder, 'review.json'), { warn: context.mock.fn() }];
   const [site, next] = [await enforcedSite(), await enforcedSite()];
   site.connect(DB_WEB);

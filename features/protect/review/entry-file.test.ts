@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { DB_OUT, DB_WEB, enforcedSite } from '../site.test-support.ts';
 import { EntryFile } from './entry-file.ts';
 
-async function openFile(context: TestContext) {
-  const folder = temporaryFolder(context);
+async function openFile() {
+  const folder = temporaryFolder();
   const [site, path] = [await enforcedSite([]), join(folder, 'review.json')];
   return { site, folder, path, file: new EntryFile(path, site.protector.entries) };
 }
 
 test('a new entry is saved at once, and a higher count after ten minutes or at the end', async (context) => {
-  const { site, path, file } = await openFile(context);
+  const { site, path, file } = await openFile();
   let now = 0;
   context.mock.method(performance, 'now', () => now);
   const isSaved = async (connections: string[], laterMs = 0, isLast = false): Promise<boolean> => {
@@ -35,7 +35,7 @@ test('a new entry is saved at once, and a higher count after ten minutes or at t
 });
 
 test('a file of another version is skipped with a warning, a missing one silently, and a left-over is removed', async (context) => {
-  const { site, folder, path, file } = await openFile(context);
+  const { site, folder, path, file } = await openFile();
   const warn = context.mock.fn();
   writeFileSync(`${path}.4194305-1.tmp`, '');
   await file.load({ warn });

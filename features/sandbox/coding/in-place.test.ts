@@ -1,16 +1,15 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdtempSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
 import { bind } from './clone.ts';
 import { inPlaceMounts, protectedPaths, requireProtectable } from './in-place.ts';
 import type { SavedSandbox } from './saved.ts';
 
-const folder = realpathSync(mkdtempSync(join(tmpdir(), 'weir-in-place-')));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 
 function clone(script: string): string {
   const cwd = mkdtempSync(join(folder, 'clone-'));

@@ -1,9 +1,9 @@
 /** A user's clone with real git, and a `docker` that runs each command directly in the folder that it would mount. */
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import type { Command } from 'commander';
 import { type Client, CommandError, type Context, type Io } from '../../../base/command/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
@@ -34,7 +34,7 @@ interface Plan {
 }
 
 export class Project {
-  readonly home = realpathSync(mkdtempSync(join(tmpdir(), 'weir-coding-')));
+  readonly home = temporaryFolder();
   readonly folder = join(this.home, 'shop');
   readonly saved: SavedSandbox;
   /** The site of each secret that the host has. */
@@ -60,7 +60,6 @@ export class Project {
     context.after(() => {
       for (const name of Object.keys(process.env)) delete process.env[name];
       Object.assign(process.env, before);
-      rmSync(this.home, { recursive: true });
     });
     for (const name of Object.keys(before)) if (/^(SUDO_|XDG_|GIT_)/.test(name)) delete process.env[name];
     Object.assign(process.env, {

@@ -13,7 +13,6 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { createSecureContext, rootCertificates } from 'node:tls';
 import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
@@ -30,8 +29,8 @@ const [FIRST = '', SECOND = '', THIRD = ''] = rootCertificates.map((text) =>
 );
 
 /** Creates the folders of a host whose only trusted root is FIRST. */
-function hostOf(t: TestContext) {
-  const folder = temporaryFolder(t);
+function hostOf() {
+  const folder = temporaryFolder();
   const path = (name: string): string => join(folder, name);
   mkdirSync(path('state'));
   writeFileSync(path('roots'), `# a comment\n${FIRST}`);
@@ -58,8 +57,8 @@ function countChanges(authority: Authority): () => number {
   return () => count;
 }
 
-test('signs certificates that pass a strict check, also for long names', async (t) => {
-  const { open, accepts, bundle } = hostOf(t);
+test('signs certificates that pass a strict check, also for long names', async () => {
+  const { open, accepts, bundle } = hostOf();
   const authority = await open();
   for (const name of ['api.example.com', `${'a'.repeat(63)}.${'b'.repeat(63)}.example.com`, 'a_b.example']) {
     const chain = await authority.certificateFor(name.toUpperCase());
@@ -86,8 +85,8 @@ test('signs for an address, and for a time after 2049', async () => {
   }
 });
 
-test('keeps its key private and the bundle public, and changes neither at a restart', async (t) => {
-  const { path, open, file, bundle } = hostOf(t);
+test('keeps its key private and the bundle public, and changes neither at a restart', async () => {
+  const { path, open, file, bundle } = hostOf();
   const umask = process.umask(0o077);
   const first = await open().finally(() => process.umask(umask));
   const modes = ['state/authority.pem', 'run/ca', 'run/ca/bundle.crt', 'run/ca/ca.crt'];
@@ -102,8 +101,8 @@ test('keeps its key private and the bundle public, and changes neither at a rest
   assert.deepEqual([statSync(file).ino, statSync(file).mtimeMs], [ino, mtimeMs]);
 });
 
-test('after a rotation, the old bundle accepts new certificates, and the new bundle refuses old ones', async (t) => {
-  const { open, accepts, file, bundle } = hostOf(t);
+test('after a rotation, the old bundle accepts new certificates, and the new bundle refuses old ones', async () => {
+  const { open, accepts, file, bundle } = hostOf();
   const authority = await open();
   const [{ ino }, oldBundle, oldChain] = [statSync(file), bundle(), await authority.certificateFor('a.test')];
   const seen: string[] = [];
@@ -122,9 +121,9 @@ test('after a rotation, the old bundle accepts new certificates, and the new bun
   assert.ok(!accepts(bundle(), oldChain, 'a.test'));
 });
 
-test('renews a certificate after a month, and if the clock was set back', async (t) => {
+test('renews a certificate after a month, and if the clock was set back', async () => {
   let now = Date.now();
-  const authority = await hostOf(t).open({ clock: { now: () => now } });
+  const authority = await hostOf().open({ clock: { now: () => now } });
   const changes = countChanges(authority);
   const texts = new Set([await authority.certificateFor('a.test')]);
   for (const [days, count] of [
@@ -139,8 +138,8 @@ test('renews a certificate after a month, and if the clock was set back', async 
   }
 });
 
-test("follows the host's roots, and leaves its own root out of them", async (t) => {
-  const { path, open, bundle } = hostOf(t);
+test("follows the host's roots, and leaves its own root out of them", async () => {
+  const { path, open, bundle } = hostOf();
   const authority = await open();
   const changes = countChanges(authority);
   writeFileSync(path('roots'), SECOND + authority.certificate());
@@ -152,8 +151,8 @@ test("follows the host's roots, and leaves its own root out of them", async (t) 
   );
 });
 
-test('repairs a bundle that is a folder, a link or changed', async (t) => {
-  const { path, open, file, bundle } = hostOf(t);
+test('repairs a bundle that is a folder, a link or changed', async () => {
+  const { path, open, file, bundle } = hostOf();
   mkdirSync(file, { recursive: true });
   const authority = await open();
   const expected = FIRST + authority.certificate();
@@ -168,8 +167,8 @@ test('repairs a bundle that is a folder, a link or changed', async (t) => {
   assert.deepEqual([bundle(), readFileSync(path('other'), 'utf8')], [expected, 'other']);
 });
 
-test('works while its folders cannot be written, and stores the authority later', async (t) => {
-  const { path, open, bundle } = hostOf(t);
+test('works while its folders cannot be written, and stores the authority later', async () => {
+  const { path, open, bundle } = hostOf();
   rmSync(path('state'), { recursive: true });
   writeFileSync(path('run'), '');
   const authority = await open();
@@ -183,8 +182,8 @@ test('works while its folders cannot be written, and stores the authority later'
   assert.equal((await open()).certificate(), certificate);
 });
 
-test('signs nothing with a damaged file, until a rotation replaces it', async (t) => {
-  const { path, open, bundle } = hostOf(t);
+test('signs nothing with a damaged file, until a rotation replaces it', async () => {
+  const { path, open, bundle } = hostOf();
   writeFileSync(path('state/authority.pem'), 'damaged');
   const authority = await open();
   assert.equal(bundle(), FIRST);
@@ -196,8 +195,8 @@ test('signs nothing with a damaged file, until a rotation replaces it', async (t
   assert.deepEqual([authority.status().state, bundle()], ['ok', FIRST + authority.certificate()]);
 });
 
-test('takes only the certificates of upstream-ca, however the file was saved', async (t) => {
-  const { path, open, bundle } = hostOf(t);
+test('takes only the certificates of upstream-ca, however the file was saved', async () => {
+  const { path, open, bundle } = hostOf();
   const key = (await (await open()).certificateFor('a.test')).replace(/^[^]*END CERTIFICATE-----/, '');
   const forms = [
     `\uFEFF${SECOND.replaceAll('\n', '\r\n').trim()}`,
@@ -213,8 +212,8 @@ test('takes only the certificates of upstream-ca, however the file was saved', a
   }
 });
 
-test('refuses a bad upstream-ca at the start, and stops trusting one that becomes bad', async (t) => {
-  const { path, open } = hostOf(t);
+test('refuses a bad upstream-ca at the start, and stops trusting one that becomes bad', async () => {
+  const { path, open } = hostOf();
   const upstreamCa = path('upstream');
   const reason = (file = upstreamCa) => open({ upstreamCa: file }).then(() => '', describeError);
   assert.match(await reason(), /^--upstream-ca: cannot read .*ENOENT/);
@@ -231,8 +230,8 @@ test('refuses a bad upstream-ca at the start, and stops trusting one that become
   assert.deepEqual([authority.roots(), authority.status().state], [FIRST, 'warning']);
 });
 
-test('warns about an upstream-ca without a root, unless a root of the host has issued it', async (t) => {
-  const { path, open } = hostOf(t);
+test('warns about an upstream-ca without a root, unless a root of the host has issued it', async () => {
+  const { path, open } = hostOf();
   const upstreamCa = path('upstream');
   const { RootIssuer } = await loadSigning();
   const period = { notBefore: new Date(), notAfter: new Date(Date.now() + DAY_MS) };
@@ -246,8 +245,8 @@ test('warns about an upstream-ca without a root, unless a root of the host has i
   assert.equal(authority.status().state, 'ok');
 });
 
-test('an image with roots of its own gets a bundle that follows rotations and outlasts a reboot', async (t) => {
-  const { path, open } = hostOf(t);
+test('an image with roots of its own gets a bundle that follows rotations and outlasts a reboot', async () => {
+  const { path, open } = hostOf();
   const authority = await open();
   assert.equal(authority.trustFolderWith([FIRST]), TRUST_TARGET);
   const target = authority.trustFolderWith([FIRST, SECOND]);
@@ -266,8 +265,8 @@ test('an image with roots of its own gets a bundle that follows rotations and ou
   check();
 });
 
-test('a refresh without a change writes no key and calls no listener; a repaired file does', async (t) => {
-  const { path, open } = hostOf(t);
+test('a refresh without a change writes no key and calls no listener; a repaired file does', async () => {
+  const { path, open } = hostOf();
   const file = path('state/authority.pem');
   writeFileSync(`${file}.4194305-1.tmp`, 'of an interrupted write');
   const first = await open();
@@ -288,8 +287,8 @@ test('a refresh without a change writes no key and calls no listener; a repaired
   assert.deepEqual([second.certificate(), isNotified], [first.certificate(), true]);
 });
 
-test('a bundle that has another mode, or other bytes of the same length, is repaired', async (t) => {
-  const { open, file, bundle } = hostOf(t);
+test('a bundle that has another mode, or other bytes of the same length, is repaired', async () => {
+  const { open, file, bundle } = hostOf();
   await open();
   const expected = bundle();
   writeFileSync(file, expected.toLowerCase());
@@ -298,8 +297,8 @@ test('a bundle that has another mode, or other bytes of the same length, is repa
   assert.deepEqual([bundle(), statSync(file).mode & 0o777], [expected, 0o644]);
 });
 
-test('a name that is too long for the subject is only among the alternative names', async (t) => {
-  const authority = await hostOf(t).open();
+test('a name that is too long for the subject is only among the alternative names', async () => {
+  const authority = await hostOf().open();
   const subject = async (name: string) => new X509Certificate(await authority.certificateFor(name)).subject;
   assert.deepEqual(
     [await subject('a.test'), await subject(`${'a'.repeat(60)}.test`)],
@@ -341,8 +340,8 @@ test('a certificate has the encodings that strict clients require: short lengths
   assert.ok(raw.includes('\x30\x20\x17\x0d491231235959Z\x18\x0f20500101000000Z', 0, 'latin1'));
 });
 
-test('writing a file for containers leaves no descriptor open', (t) => {
-  const file = hostOf(t).path('roots');
+test('writing a file for containers leaves no descriptor open', () => {
+  const file = hostOf().path('roots');
   writeMountedFile(file, 'text');
   const links = readdirSync('/proc/self/fd').map((fd) => `/proc/self/fd/${fd}`);
   const { ino, dev } = statSync(file);
@@ -353,8 +352,8 @@ test('writing a file for containers leaves no descriptor open', (t) => {
   );
 });
 
-test('a root whose file was deleted is stored again', async (t) => {
-  const { open, path } = hostOf(t);
+test('a root whose file was deleted is stored again', async () => {
+  const { open, path } = hostOf();
   const authority = await open();
   const stored = readFileSync(path('state/authority.pem'), 'utf8');
   rmSync(path('state/authority.pem'));

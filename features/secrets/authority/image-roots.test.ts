@@ -17,8 +17,8 @@ test("finds the certificates in a bundle and in Java's store, among other bytes"
     );
 });
 
-test('keeps the roots of the 32 images that were used last, and other files', (context) => {
-  const folder = join(temporaryFolder(context), 'roots');
+test('keeps the roots of the 32 images that were used last, and other files', () => {
+  const folder = join(temporaryFolder(), 'roots');
   const ids = rootCertificates.slice(0, 33).map((pem, at) => {
     const id = storeImageRoots(folder, [pem], '')!;
     utimesSync(join(folder, id), at, at);

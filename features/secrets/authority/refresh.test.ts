@@ -10,7 +10,7 @@ import { silentLog } from '../../../base/core/index.ts';
 import { Authority } from './authority.ts';
 
 test("a refresh reads no file while nothing changes, but reads the host's roots again after a failure", async (t) => {
-  const folder = temporaryFolder(t);
+  const folder = temporaryFolder();
   const roots = join(folder, 'roots');
   fs.writeFileSync(roots, rootCertificates[0]!);
   const options = { stateDir: folder, runDir: folder, hostRoots: [roots], upstreamCa: undefined };

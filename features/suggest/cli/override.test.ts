@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
-import { appendFileSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
@@ -34,9 +33,9 @@ test('suggest says which time the observations cover', async () => {
   );
 });
 
-test('suggest writes an override file, and changes only one that it has written', async (t) => {
+test('suggest writes an override file, and changes only one that it has written', async () => {
   await using agent = await fakeAgent(ANSWERS);
-  const folder = temporaryFolder(t);
+  const folder = temporaryFolder();
   const [file, target] = [join(folder, 'compose.yaml'), join(folder, 'compose.override.yaml')];
   writeFileSync(file, 'name: shop\nversion: 3.10\nservices: { no: {}, idle: {} }');
   const line = `policy suggest --override --compose-file ${file}`;
@@ -64,7 +63,7 @@ test('suggest writes an override file, and changes only one that it has written'
 
 /** A project, and an agent that keeps the record of its rules. `run` gets the egress of each service that was seen. */
 async function shop(t: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'weir-override-'));
+  const folder = temporaryFolder();
   const adoption = { dockerSocket: join(folder, 'none.sock'), rules: [] as api.WrittenRules[] };
   const answers: Record<string, unknown> = {
     ...ANSWERS,
@@ -73,7 +72,6 @@ async function shop(t: TestContext) {
   };
   const agent = await fakeAgent(answers);
   t.after(async () => {
-    rmSync(folder, { recursive: true });
     await agent[Symbol.asyncDispose]();
   });
   const [file, target] = [join(folder, 'compose.yaml'), join(folder, 'compose.override.yaml')];

@@ -1,6 +1,7 @@
 /** Random rules for a host, and what the manual says about them. It uses nothing of policy/. */
-import { BlockList, isIPv6 } from 'node:net';
+import { isIPv6 } from 'node:net';
 import * as fc from '../../../base/core/random.test-support.ts';
+import { contains } from '../../../base/core/ranges.test-support.ts';
 
 type Labels = Record<string, string>;
 
@@ -127,14 +128,7 @@ export const hostRules = rulesWith(item);
 export const hostRulesWithSets = rulesWith(fc.oneof(item, item, itemWithSets));
 
 export function inSet(name: string, address: string): boolean {
-  return (SETS[name] ?? []).some((each) => isIn(each, address));
-}
-
-function isIn(text: string, address: string): boolean {
-  const [network = '', length] = text.split('/');
-  const [list, family] = [new BlockList(), isIPv6(network) ? 'ipv6' : 'ipv4'] as const;
-  list.addSubnet(network, Number(length), family);
-  return isIPv6(network) === isIPv6(address) && list.check(address, family);
+  return (SETS[name] ?? []).some((each) => contains(each, address));
 }
 
 function isEntity(name: string, client: ModelClient): boolean {
@@ -163,7 +157,8 @@ function hasPeer(
   return (
     'address' in client &&
     ranges.some(
-      (each) => isIn(each.cidr, client.address) && !each.except.some((hole) => isIn(hole, client.address)),
+      (each) =>
+        contains(each.cidr, client.address) && !each.except.some((hole) => contains(hole, client.address)),
     )
   );
 }

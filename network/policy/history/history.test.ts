@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { Listeners } from '../../../base/core/index.ts';
 import { sketchOf } from '../../../base/core/sketch.test-support.ts';
@@ -52,8 +52,8 @@ function newCluster(name = 'c') {
   return { name, store: Object.assign(memoryStore(), { isConnected: true }) };
 }
 
-test('a request is attributed to the revision that it has made here, and listeners learn of each change', async (t) => {
-  const { history, policy } = await open(temporaryFolder(t));
+test('a request is attributed to the revision that it has made here, and listeners learn of each change', async () => {
+  const { history, policy } = await open(temporaryFolder());
   const changes: boolean[] = [];
   history.onChange.add((isOwn) => void changes.push(isOwn));
   policy.set(2, 'a');
@@ -69,8 +69,8 @@ test('a request is attributed to the revision that it has made here, and listene
   assert.deepEqual([changes, isComplete], [[true, true, false, true], true]);
 });
 
-test('an older store that is put back replaces the revisions from its own on, also on the disk', async (t) => {
-  const folder = temporaryFolder(t);
+test('an older store that is put back replaces the revisions from its own on, also on the disk', async () => {
+  const folder = temporaryFolder();
   const { history, policy, contents } = await open(folder);
   for (const revision of [2, 3, 4]) policy.set(revision, 'new');
   await history.save();
@@ -79,21 +79,21 @@ test('an older store that is put back replaces the revisions from its own on, al
   assert.equal(existsSync(join(folder, '4.json.gz')), false);
 });
 
-test("a cluster's policy replaces the whole history of a host that joins, also if it has the same number", async (t) => {
+test("a cluster's policy replaces the whole history of a host that joins, also if it has the same number", async () => {
   const policy = new Revisions();
-  const { contents } = await open(temporaryFolder(t), newCluster(), policy);
+  const { contents } = await open(temporaryFolder(), newCluster(), policy);
   policy.set(2, 'own');
   policy.set(2, 'shared', 'elsewhere');
   assert.equal(await contents(), '2 shared');
 });
 
-test("after a restart, the stored revisions count as the cluster's only if they were shared with this cluster", async (t) => {
+test("after a restart, the stored revisions count as the cluster's only if they were shared with this cluster", async () => {
   for (const [wasShared, name, expected] of [
     [true, 'c', '1 first, 2 a, 3 b'],
     [true, 'other', '3 b'],
     [false, 'c', '3 b'],
   ] as const) {
-    const folder = temporaryFolder(t);
+    const folder = temporaryFolder();
     const before = await open(folder, newCluster());
     if (wasShared) await before.history.share();
     before.policy.set(2, 'a');
@@ -104,9 +104,9 @@ test("after a restart, the stored revisions count as the cluster's only if they 
   }
 });
 
-test('a revision that another host has published keeps its origin and its successors when it arrives here', async (t) => {
+test('a revision that another host has published keeps its origin and its successors when it arrives here', async () => {
   const cluster = newCluster();
-  const { history, policy } = await open(temporaryFolder(t), cluster);
+  const { history, policy } = await open(temporaryFolder(), cluster);
   const origin = { host: 'two', event: 'policy.import' };
   const entries = [2, 3].map((revision) => ({ revision, time: TIME, rules: 1, origin }));
   for (const entry of entries) await publish(cluster.store, entry, undefined);
@@ -130,7 +130,7 @@ test('an entry without an origin does not replace that of its author, and damage
 test('etcd is read only for rules that this host lacks, and not at all while it does not answer', async (t) => {
   const cluster = newCluster();
   await publish(cluster.store, { revision: 2, time: TIME, rules: 1 }, await packRules(rulesOf('a')));
-  const { history, contents } = await open(temporaryFolder(t), cluster);
+  const { history, contents } = await open(temporaryFolder(), cluster);
   await history.share();
   const get = t.mock.method(cluster.store, 'get');
   assert.equal(await history.rulesOf(9), undefined);
@@ -144,7 +144,7 @@ test('etcd is read only for rules that this host lacks, and not at all while it 
 
 test('nothing is written again while nothing changes, and a bug in the exchange is not taken for an outage', async (t) => {
   const cluster = newCluster();
-  const { history, policy } = await open(temporaryFolder(t), cluster);
+  const { history, policy } = await open(temporaryFolder(), cluster);
   policy.set(2, 'a');
   await history.share();
   await history.save();
@@ -159,15 +159,15 @@ test('nothing is written again while nothing changes, and a bug in the exchange 
   await assert.rejects(history.share(), TypeError);
 });
 
-test('a host without a cluster forgets its oldest revision too', async (t) => {
-  const { history, policy } = await open(temporaryFolder(t));
+test('a host without a cluster forgets its oldest revision too', async () => {
+  const { history, policy } = await open(temporaryFolder());
   for (let revision = 2; revision <= MAX_REVISIONS + 1; revision++) policy.set(revision, 'a');
   const { revisions } = await history.list();
   assert.deepEqual([revisions.length, revisions[0]?.revision], [MAX_REVISIONS, 2]);
 });
 
-async function openAgent(t: TestContext) {
-  const [stateDir, cluster] = [temporaryFolder(t), newCluster()];
+async function openAgent() {
+  const [stateDir, cluster] = [temporaryFolder(), newCluster()];
   const [policy, supervisor] = [new Revisions(), new ManualSupervisor()];
   const inputs = { config: { stateDir, nodeName: 'one' }, rollback: {}, cluster, policy, supervisor };
   const subsystem = await openSubsystem(policyHistorySubsystem, inputs);
@@ -175,8 +175,8 @@ async function openAgent(t: TestContext) {
   return { ...inputs, subsystem, folder: join(stateDir, POLICY_HISTORY_FOLDER) };
 }
 
-test('the agent shares its own revision at once, and gives another host time to share one itself', async (t) => {
-  const { subsystem, cluster, policy, supervisor } = await openAgent(t);
+test('the agent shares its own revision at once, and gives another host time to share one itself', async () => {
+  const { subsystem, cluster, policy, supervisor } = await openAgent();
   await subsystem.serve?.();
   const [, sharing] = supervisor.tasks;
   const share = async (): Promise<unknown[]> => [
@@ -193,8 +193,8 @@ test('the agent shares its own revision at once, and gives another host time to 
   assert.deepEqual(await share(), [2_000, 3]);
 });
 
-test('the agent saves the last revisions when it stops, but not after a start that has failed', async (t) => {
-  const [started, failed] = [await openAgent(t), await openAgent(t)];
+test('the agent saves the last revisions when it stops, but not after a start that has failed', async () => {
+  const [started, failed] = [await openAgent(), await openAgent()];
   await started.subsystem.serve?.();
   for (const { subsystem } of [started, failed]) await subsystem.close?.();
   assert.deepEqual(readdirSync(started.folder).toSorted(), ['1.json.gz', 'index.json']);

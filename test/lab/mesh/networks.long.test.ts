@@ -171,8 +171,7 @@ test('sockets end and the range stays closed if the peer leaves while the agent 
   await cluster.startAgent(0);
   assert.match(await ended, /ECONNABORTED|ECONNRESET/);
   await one.run(await inside('early', 'ip', 'address', 'delete', `${FAR}/32`, 'dev', 'lo'));
-  await one.killAgent();
-  await cluster.startAgent(0);
+  await cluster.restartAgent(0);
   await assertSource('early', 'shop');
   await assert.rejects(one.run(['ip', 'route', 'get', FAR]), /No route to host/);
   await assert.rejects(create(one, 'x', '--subnet', '10.222.1.0/24'), /disconnected cluster us/);
