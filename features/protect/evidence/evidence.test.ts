@@ -39,6 +39,12 @@ test('a new program in an unchanged image is urgent, and comes first in the revi
   );
 });
 
+test('an entry says nothing about the age of an image that weir has known for less than a minute', async () => {
+  const { site, as } = await enforced();
+  site.now -= 40 * DAY_MS - 5_000;
+  assert.match(as('node', STRANGER).join(), /That program has used the network before\.$/);
+});
+
 test('a known program is routine, also in another thread, and its entry names the other users of the server', async () => {
   const { site, as } = await enforced();
   site.source = { process: { pid: 7, command: 'libuv-worker', program: 'node-MainThread' } };

@@ -54,7 +54,7 @@ function sentences(entry: OpenEntry, evidence: Evidence, now: number): string[] 
   const { image, isNewProgram, alsoUsedBy, urgency } = evidence;
   const isUpdated = image !== undefined && isFresh(image, evidence.at);
   const update = isUpdated ? `since its image changed ${ageText(now - image.since)} ago, ` : '';
-  const age = image && ageText(evidence.at - image.since);
+  const age = image && evidence.at - image.since >= UNITS.minute && ageText(evidence.at - image.since);
   return [
     `${entry.client}: ${update}${programText(evidence)} ${isUpdated ? 'also ' : ''}${actionText(entry)}.`,
     urgency ? WARNINGS[urgency] : '',
