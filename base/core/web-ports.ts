@@ -1,4 +1,4 @@
-/** The TCP ports on which weir expects HTTP or TLS without a rule that says so. */
+/** The usual TCP ports of the web. weir assumes HTTP or TLS on them, also if no rule names the protocol. */
 
 export const HTTP_PORT = 80;
 export const HTTPS_PORT = 443;
