@@ -1,18 +1,12 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import path from 'node:path';
 import request from 'supertest';
 import { PLUGIN_CONTENT_TYPE, pluginListener, silentLog } from '../base/core/index.ts';
 import { openEmbeddedStore } from '../base/kvstore/index.ts';
-import { MEMORY } from './ipam.test-support.ts';
+import { newStoreFile } from './ipam.test-support.ts';
 import { createIpamDriver } from './ipam-driver.ts';
 import { Ipam } from './ipam.ts';
 import { recordSharedPools } from './shared-pools.ts';
-
-const root = mkdtempSync(path.join(MEMORY, 'weir-ipam-driver-'));
-process.on('exit', () => rmSync(root, { recursive: true }));
-let made = 0;
 
 type Call = (method: string, body?: object) => Promise<Record<string, unknown>>;
 
@@ -23,10 +17,7 @@ interface TestIpam extends AsyncDisposable {
 
 /** Creates a driver with Express. `call` sends requests in dockerd's format. */
 async function driver(legacySubnets: string[] = []): Promise<TestIpam> {
-  const store = await openEmbeddedStore({
-    file: path.join(root, String(++made), 'store.json'),
-    log: silentLog,
-  });
+  const store = await openEmbeddedStore({ file: newStoreFile(), log: silentLog });
   await recordSharedPools(store, legacySubnets);
   const ipam = await Ipam.open({
     store,

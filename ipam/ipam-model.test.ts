@@ -1,19 +1,15 @@
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import path from 'node:path';
 import { UserError, cidrContains, cidrsOverlap, parseCidr, silentLog } from '../base/core/index.ts';
 import { sized } from '../base/core/long.test-support.ts';
 import * as fc from '../base/core/random.test-support.ts';
 import { openEmbeddedStore } from '../base/kvstore/index.ts';
 import type { Store } from '../base/kvstore/index.ts';
-import { MEMORY } from './ipam.test-support.ts';
+import { newStoreFile } from './ipam.test-support.ts';
 import type { AddressOwner } from './address-claims.ts';
 import { Ipam } from './ipam.ts';
-
-const root = mkdtempSync(path.join(MEMORY, 'weir-ipam-model-'));
-process.on('exit', () => rmSync(root, { recursive: true }));
-let made = 0;
 
 /**
  * A small cluster of 32 addresses with subnets of 8 and then 4 addresses, so that pools and the cluster CIDR are often
@@ -170,7 +166,7 @@ class ModelTest {
   readonly cluster: Cluster;
   readonly model: Model;
   readonly clock = { time: 1_000_000, now: (): number => this.clock.time };
-  readonly #file = path.join(root, String(++made), 'store.json');
+  readonly #file = newStoreFile();
   #claimant: AddressOwner | undefined;
   #store: Store | undefined;
   #ipam: Ipam | undefined;

@@ -12,10 +12,13 @@ import type { IpamOptions, PoolResponse } from './contract.ts';
 import type { HostRoute } from './pool-registry.ts';
 
 /** Folder for stores. These tests do not need the disk, whose syncs are slow. */
-export const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
+const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 const root = mkdtempSync(path.join(MEMORY, 'weir-ipam-'));
 process.on('exit', () => rmSync(root, { recursive: true }));
 let made = 0;
+
+/** Returns a path in memory for a store that does not exist yet. */
+export const newStoreFile = (): string => path.join(root, String(++made), 'store.json');
 
 /** Options of a dual-stack host. */
 export const DUAL = {
@@ -38,7 +41,7 @@ export interface TestIpam {
 }
 
 export async function setUp(change: Options = {}): Promise<TestIpam & AsyncDisposable> {
-  const file = path.join(root, String(++made), 'store.json');
+  const file = newStoreFile();
   const clock = { time: 1_000_000, now: () => clock.time };
   const routes: HostRoute[] = [];
   const open = async (more: Options): Promise<{ store: Store; ipam: Ipam }> => {

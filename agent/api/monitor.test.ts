@@ -81,9 +81,7 @@ async function startServer(): Promise<TestServer> {
       new Promise((resolve, reject) => {
         get({ socketPath: path, path: `/v1/monitor${query}`, agent: false }, resolve).on('error', reject);
       }),
-    [Symbol.asyncDispose]: async () => {
-      await listener.close();
-    },
+    [Symbol.asyncDispose]: () => listener.close(),
   };
 }
 

@@ -76,12 +76,7 @@ export { rawSocketProtocols } from './host/raw-sockets.ts';
 export { hasChecksumOffload, setChecksumOffload } from './host/offload.ts';
 export { pipeWith } from './host/pipe.ts';
 export { selectTexts } from './host/sqlite.ts';
-export {
-  processesNamed,
-  runsOfProgram,
-  type SocketOwner,
-  socketOwners,
-} from './host/socket-owners.ts';
+export { processesNamed, runsOfProgram, type SocketOwner, socketOwners } from './host/socket-owners.ts';
 export { establishedSockets, listeningSockets, type Transport } from './host/socket-table.ts';
 export { sessionConnections } from './host/sessions.ts';
 export {

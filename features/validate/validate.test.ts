@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { temporaryFolder } from '../../base/core/folder.test-support.ts';
+import { folderWith } from '../../base/core/folder.test-support.ts';
 import { type Ran, refuse, withCommands } from '../../base/command/fake-agent.test-support.ts';
 import { addPolicy } from '../../network/cli.ts';
 import { addValidate } from './cli.ts';
@@ -11,9 +10,7 @@ const { fakeAgent, runWeir } = withCommands(addPolicy, addValidate);
 
 /** Validates a file without an agent and without Compose. Its folder has the preset `@mine`. */
 async function validate(content: string | Buffer, ...flags: string[]): Promise<Ran> {
-  const folder = temporaryFolder();
-  const files = { 'c.yaml': content, 'mine.txt': 'a.example:443' };
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
+  const folder = folderWith({ 'c.yaml': content, 'mine.txt': 'a.example:443' });
   const words = ['policy', 'validate', join(folder, 'c.yaml'), '--preset-dir', folder, ...flags];
   const ran = await runWeir(words, { env: { WEIR_SOCK: join(folder, 'none.sock'), PATH: folder } });
   return { ...ran, out: ran.out.replaceAll(`${folder}/`, '') };

@@ -6,17 +6,12 @@ import type { Server } from 'node:http';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { AddressInfo } from 'node:net';
-import path from 'node:path';
-import { temporaryFolder } from '../../base/core/folder.test-support.ts';
 import * as fc from 'fast-check';
 import { pluginListener, silentLog } from '../../base/core/index.ts';
+import { newFile, open } from '../../base/kvstore/embedded/files.test-support.ts';
 import { Ipam, createIpamDriver } from '../../ipam/index.ts';
-import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import type { Entry } from '../../base/kvstore/index.ts';
 import { runs } from '../support/runs.ts';
-
-const root = temporaryFolder();
-let made = 0;
 
 interface Answer {
   status: number;
@@ -34,10 +29,7 @@ interface TestDriver extends AsyncDisposable {
 
 /** Starts a driver with a pool that has free addresses and a full one, on a real server. */
 async function startDriver(): Promise<TestDriver> {
-  const store = await openEmbeddedStore({
-    file: path.join(root, String(++made), 'store.json'),
-    log: silentLog,
-  });
+  const store = await open(newFile());
   const ipam = await Ipam.open({ store, clusters: [{ cidr: '10.210.0.0/16', subnetLength: 24 }] });
   const server = createServer(pluginListener(createIpamDriver(ipam, { log: silentLog })));
   server.listen(0, '127.0.0.1');

@@ -1,22 +1,16 @@
 /** Replays the IPAM requests that two versions of dockerd sent. */
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import path from 'node:path';
 import type { RequestListener } from 'node:http';
 import { PLUGIN_CONTENT_TYPE, pluginListener, silentLog } from '../../base/core/index.ts';
 import { Ipam, createIpamDriver } from '../../ipam/index.ts';
 import { openEmbeddedStore } from '../../base/kvstore/index.ts';
 import type { Store } from '../../base/kvstore/index.ts';
+import { newStoreFile } from '../../ipam/ipam.test-support.ts';
 import { variants } from '../support/long.ts';
 import { callPlugin } from './replay-server.ts';
 import { DOCKER_VERSIONS, loadScenarios } from './traces.ts';
 import type { RecordedAnswer, RecordedRequest, Scenario } from './traces.ts';
-
-/** In memory, because the store syncs each change to its disk. */
-const root = mkdtempSync(path.join('/dev/shm', 'weir-replay-'));
-process.on('exit', () => rmSync(root, { recursive: true }));
-let made = 0;
 
 type Body = Record<string, unknown>;
 
@@ -37,7 +31,7 @@ const SHAPES: Record<string, string> = {
 
 /** Represents one recorded plugin. Translates the recorded pool IDs and addresses to those of weir. */
 class Replay {
-  readonly #file = path.join(root, String(++made), 'store.json');
+  readonly #file = newStoreFile();
   readonly #poolIds = new Map<string, string>();
   readonly #prefixes = new Map<string, string>();
   readonly #addresses = new Map<string, string>();

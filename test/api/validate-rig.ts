@@ -1,18 +1,16 @@
 /** Runs `weir policy validate` with a real Compose, and has a project that every version of Compose reads. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { folderWith } from '../../base/core/folder.test-support.ts';
 
 const WEIR = fileURLToPath(new URL('../../../bin/weir', import.meta.url));
 
 /** Validates c.yaml among these files, and returns the findings as `LINE SEVERITY MESSAGE`. */
 export function findings(files: Record<string, string>, path = process.env['PATH']): string {
-  using folder = mkdtempDisposableSync(join(tmpdir(), 'weir-validate-'));
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder.path, name), text);
-  const { stdout } = spawnSync(WEIR, ['policy', 'validate', '-o', 'json', join(folder.path, 'c.yaml')], {
-    env: { PATH: path, WEIR_SOCK: join(folder.path, 'none.sock'), GOOD: '80' },
+  const folder = folderWith(files);
+  const { stdout } = spawnSync(WEIR, ['policy', 'validate', '-o', 'json', join(folder, 'c.yaml')], {
+    env: { PATH: path, WEIR_SOCK: join(folder, 'none.sock'), GOOD: '80' },
     encoding: 'utf8',
   });
   const result = JSON.parse(stdout) as { findings: { line: number; severity: string; message: string }[] };

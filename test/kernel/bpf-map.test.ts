@@ -17,11 +17,7 @@ import { scratchBpffs, uniqueName } from './scratch.ts';
 /** A map type without batch support on any kernel, for testing single calls. */
 const DEVMAP_HASH = 25;
 
-function word(value: number): Buffer {
-  const bytes = Buffer.alloc(4);
-  bytes.writeUInt32LE(value);
-  return bytes;
-}
+const word = (value: number): Buffer => Buffer.from(Uint32Array.of(value).buffer);
 
 function words(values: Iterable<number>): Buffer {
   return Buffer.concat(Array.from(values, word));

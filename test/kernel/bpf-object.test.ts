@@ -49,11 +49,7 @@ SEC("tc") int careless(struct __sk_buff *skb) { return *(__u8 *)(long)skb->data;
 char _license[] SEC("license") = "GPL";
 `);
 
-function key(value: number): Buffer {
-  const bytes = Buffer.alloc(4);
-  bytes.writeUInt32LE(value);
-  return bytes;
-}
+const key = (value: number): Buffer => Buffer.from(Uint32Array.of(value).buffer);
 
 const frame = Buffer.alloc(60, 0x5a);
 

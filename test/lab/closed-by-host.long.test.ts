@@ -1,7 +1,7 @@
 /** Tests that ufw closes a published port of weir wherever it closes that of the bridge of the same runtime. */
 import assert from 'node:assert/strict';
-import type { api } from '../../base/core/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
+import { componentOf } from './api.ts';
 import { CniContainer } from './cni.ts';
 import { remove, start } from './containers.ts';
 import { addressLine } from './floating-lab.ts';
@@ -35,8 +35,7 @@ async function expectOpen(
 }
 
 async function drift(host: LabHost): Promise<string> {
-  const { stdout } = await host.attemptWeir('status', '-o', 'json');
-  const { state, message } = (JSON.parse(stdout) as api.Status).components['drift']!;
+  const { state, message } = (await componentOf(host, 'drift'))!;
   return state === 'ok' ? '' : (message ?? '');
 }
 

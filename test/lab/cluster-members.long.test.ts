@@ -8,6 +8,7 @@ import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { Lan } from './lan.ts';
 import { createOnAll } from './network-tests.ts';
+import { prints } from './printed.ts';
 import { until } from './run.ts';
 
 let cluster: ClusterLab;
@@ -37,18 +38,8 @@ function tokenIn(text: string): string {
   return /cluster join (\S+)/.exec(text)?.[1] ?? '';
 }
 
-/** Waits until a command prints a text. */
-async function prints(host: LabHost, command: string, wanted: RegExp): Promise<void> {
-  let text = '';
-  const matches = async (): Promise<boolean> => {
-    const { stdout, stderr } = await host.attemptWeir(...command.split(' '));
-    return wanted.test((text = stdout + stderr));
-  };
-  await until(`weir ${command} prints ${wanted}`, matches, 240_000).catch(() => assert.match(text, wanted));
-}
-
 /** Runs a task while a host drops some of the packets that it receives. */
-async function dropping(host: LabHost, match: string, task: () => Promise<void>): Promise<void> {
+async function dropping(host: LabHost, match: string, task: () => Promise<unknown>): Promise<void> {
   const rule = ['INPUT', '-i', 'eth1', ...match.split(' '), '-j', 'DROP'];
   await host.run(['iptables', '-I', ...rule]);
   try {

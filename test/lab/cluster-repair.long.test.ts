@@ -10,6 +10,7 @@ import { remove, start } from './containers.ts';
 import type { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
 import { createOnAll } from './network-tests.ts';
+import { expectOk } from './printed.ts';
 
 const DATA = '/var/lib/weir/cluster/etcd';
 const RULES = [{ endpointSelector: { matchLabels: { app: 'db' } }, ingress: [{}] }];
@@ -36,13 +37,6 @@ after(() => cluster[Symbol.asyncDispose]());
 
 async function prints(host: LabHost, command: string, wanted: RegExp): Promise<void> {
   await eventually(async () => assert.match((await host.attemptWeir(...command.split(' '))).stdout, wanted));
-}
-
-async function expectOk(host: LabHost): Promise<void> {
-  await eventually(async () => {
-    const { code, stdout } = await host.attemptWeir('status');
-    assert.ok(code === 0 && !/warning/i.test(stdout), stdout);
-  });
 }
 
 async function rulesOf(host: LabHost): Promise<unknown> {

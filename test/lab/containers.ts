@@ -112,3 +112,11 @@ export async function remove(host: LabHost, ...names: string[]): Promise<void> {
   const ids = names.length > 0 ? names : await all();
   if (ids.length > 0) await host.docker('rm', '-f', ...ids);
 }
+
+/** Returns the error with which Docker refuses to run a container with these labels on the network shop. */
+export async function refusal(host: LabHost, ...labels: string[]): Promise<string> {
+  const flags = ['--rm', '--network', 'shop', ...labels.flatMap((label) => ['-l', label])];
+  const { code, stderr } = await host.attemptDocker('run', ...flags, IMAGE, 'true');
+  if (code === 0) throw new Error(`Docker has run a container with ${labels.join(' and ')}`);
+  return stderr;
+}

@@ -10,6 +10,7 @@ import { setPolicy } from './api.ts';
 import { ClusterLab, SEGMENTS } from './cluster-lab.ts';
 import { CHECKOUT, type LabHost } from './host.ts';
 import { eventually, lab, testsOn } from './lab-test.ts';
+import { prints } from './printed.ts';
 import { run, until } from './run.ts';
 
 const DATA = '/var/lib/weir/cluster/etcd';
@@ -38,14 +39,6 @@ async function restartAgent(host: LabHost, tree = CHECKOUT): Promise<void> {
   );
   agents.set(host, agent);
   await agent.ready();
-}
-
-async function prints(host: LabHost, command: string, wanted: RegExp): Promise<string> {
-  let text = '';
-  const matches = async (): Promise<boolean> =>
-    wanted.test((text = (await host.attemptWeir(...command.split(' '))).stdout));
-  await until(`weir ${command} prints ${wanted}`, matches, 180_000).catch(() => assert.match(text, wanted));
-  return text;
 }
 
 /** Waits until all three members work with a version, and every host has the policy and no warning about etcd. */

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after } from 'node:test';
 import type { api } from '../../base/core/index.ts';
 import { componentOf } from './api.ts';
-import { IMAGE, importLabImage, remove, start } from './containers.ts';
+import { importLabImage, refusal, remove, start } from './containers.ts';
 import { addressLine, pageOf, untilServed, untilStatus } from './floating-lab.ts';
 import { LabHost } from './host.ts';
 import { lab } from './lab-test.ts';
@@ -50,19 +50,8 @@ function serve(host: LabHost, name: string, publish: string): Promise<string> {
   });
 }
 
-async function refusalOf(host: LabHost, publish: string): Promise<string> {
-  const labels = ['-l', 'weir.service=late:80', '-l', `weir.publish=${publish}`];
-  const { code, stderr } = await host.attemptDocker(
-    'run',
-    '--rm',
-    '--network',
-    'shop',
-    ...labels,
-    IMAGE,
-    'true',
-  );
-  assert.notEqual(code, 0, publish);
-  return stderr;
+function refusalOf(host: LabHost, publish: string): Promise<string> {
+  return refusal(host, 'weir.service=late:80', `weir.publish=${publish}`);
 }
 
 test('refuses ranges that would disturb the LAN, each with one line', async (host) => {

@@ -1,6 +1,7 @@
 /** Two hosts with a service on both, for tests of probes. */
 import type { TestContext } from 'node:test';
 import type { api } from '../../base/core/index.ts';
+import { componentOf } from './api.ts';
 import type { ClusterLab } from './cluster-lab.ts';
 import { start } from './containers.ts';
 import type { LabHost } from './host.ts';
@@ -22,8 +23,7 @@ export async function stateOfBackend(host: LabHost): Promise<string | undefined>
 
 /** Returns the line of `weir status` about other hosts. */
 export async function healthLine(host: LabHost): Promise<string> {
-  const { stdout } = await host.attemptWeir('status', '-o', 'json');
-  return (JSON.parse(stdout) as api.Status).components['health']?.message ?? '';
+  return (await componentOf(host, 'health'))?.message ?? '';
 }
 
 /** Returns the exit code of `weir health`, and the only other host. */

@@ -273,7 +273,9 @@ export class LabHost implements AsyncDisposable {
    */
   spawnAgent(flags: string[] = [], program = WEIR): AgentProcess {
     countStart('agent');
-    const agent = new AgentProcess(this.machine.background(['nice', '-n', `${this.niceness}`, program, 'agent', ...flags]));
+    const agent = new AgentProcess(
+      this.machine.background(['nice', '-n', `${this.niceness}`, program, 'agent', ...flags]),
+    );
     this.#agent = agent;
     return agent;
   }

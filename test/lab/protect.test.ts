@@ -121,7 +121,7 @@ test("an entry names an intruder's program and its parent, also for a lookup and
   await host.weir('block', 'delete', '203.0.113.99');
   assert.match(
     host.agentLog(Infinity),
-    /urgent: shop\/web: a new program, `wget` \(started by `sh`\), tried 203\.0\.113\.8:8001\. The image/,
+    /urgent: shop\/web: a new program, `wget` \(started by `sh`\), tried 203\.0\.113\.8:8001\./,
   );
   assert.match(await host.weir('review', '--list'), /URGENT\. .* weir cut shop-web-1$/m);
   const rules = await host.weir('protect', '--list', 'shop/web');

@@ -3,20 +3,14 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { eventually } from '../../base/core/wait.test-support.ts';
 import { callApi } from './api.ts';
-import { IMAGE, remove, start } from './containers.ts';
-import { type LabHost, WEIR } from './host.ts';
+import { IMAGE, refusal, remove, start } from './containers.ts';
+import { WEIR } from './host.ts';
 import { httpsLab, SITE, startClient } from './https-lab.ts';
 import { until } from './run.ts';
 import { BINDING, CLIENT, OF_RULE, SecretsLab, STATE, VALUE } from './secrets-lab.ts';
 
 const https = httpsLab('secrets');
 const secrets = new SecretsLab(https, () => https.outside);
-
-async function refusal(host: LabHost, label: string): Promise<string> {
-  const result = await host.attemptDocker('run', '--rm', '--network', 'shop', '-l', label, IMAGE, 'true');
-  assert.notEqual(result.code, 0);
-  return result.stderr;
-}
 
 secrets.test('docker run fails for an unknown, unbound or conflicting secret', async (host) => {
   await secrets.set('unbound', OF_RULE);

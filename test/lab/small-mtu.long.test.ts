@@ -7,6 +7,7 @@ import { addressOf, reaches, start } from './containers.ts';
 import { download, importTalkImage, LARGE_BYTES, startServer } from './encrypted-lab.ts';
 import type { LabHost } from './host.ts';
 import { createOnAll } from './network-tests.ts';
+import { expectOk, prints } from './printed.ts';
 import { until } from './run.ts';
 
 const DUAL = ['--ipv6', '--subnet', 'fd00:77::/64'];
@@ -33,14 +34,6 @@ async function fragmentsOf(host: LabHost): Promise<number> {
   return [...counters.matchAll(/Creates +(\d+)/g)].reduce((sum, [, count]) => sum + Number(count), 0);
 }
 
-async function expectStatus(host: LabHost, wanted: RegExp | 'ok'): Promise<void> {
-  await eventually(async () => {
-    const { code, stdout } = await host.attemptWeir('status');
-    if (wanted === 'ok') assert.ok(code === 0 && !/warning/i.test(stdout), stdout);
-    else assert.match(stdout, wanted);
-  });
-}
-
 /** The first packet of each size arrives, and TCP needs no fragments. */
 async function expectTraffic(first: LabHost, second: LabHost, addresses: string[]): Promise<void> {
   for (const address of addresses) {
@@ -55,7 +48,7 @@ async function expectTraffic(first: LabHost, second: LabHost, addresses: string[
       await first.run(ping);
     }
   }
-  for (const host of [first, second]) await expectStatus(host, 'ok');
+  for (const host of [first, second]) await expectOk(host);
 }
 
 test('with an MTU of 1380, running and new containers keep IPv6 when the encryption is turned on', async () => {
@@ -89,15 +82,15 @@ test('with an MTU of 1280, containers have IPv6, and the status reports lost fra
   const chain =
     'chain netdev lab in { type filter hook ingress device eth0 priority 0; ip frag-off & 0x1fff != 0 drop; }';
   await second.run(['nft', `add table netdev lab; add ${chain}`]);
-  await expectStatus(first, /Warning .*node2 .* fragments.* 1388 /);
+  await prints(first, 'status', /Warning .*node2 .* fragments.* 1388 /);
   await second.run(['nft', 'delete table netdev lab']);
-  await expectStatus(first, 'ok');
+  await expectOk(first);
 });
 
 test('hosts that have only IPv6 and an MTU of 1280 need WireGuard for fragments, and say so', async () => {
   await using cluster = await ClusterLab.startIpv6('mtu5', 'mtu6');
   const [first, second, addresses] = await setUp(cluster, 1280);
-  await expectStatus(first, /Warning .*node2 .* fragments.* 1350 .*weir cluster encryption on/);
+  await prints(first, 'status', /Warning .*node2 .* fragments.* 1350 .*weir cluster encryption on/);
   assert.equal(await first.docker('exec', 'web', ...download(addresses[1]!)), String(LARGE_BYTES));
   assert.equal(await first.run(download(addresses[1]!)), String(LARGE_BYTES));
   await first.weir('cluster', 'encryption', 'on');
@@ -112,7 +105,7 @@ test('the status reports an encrypted path that is too small only for containers
   const chain =
     'chain netdev lab in { type filter hook ingress device eth0 priority 0; udp dport 8473-8474 ip length > 1492 drop; }';
   await first.run(['nft', `add table netdev lab; add ${chain}`]);
-  await expectStatus(first, /Warning .*node2 .* drops packets above 1484 bytes/);
+  await prints(first, 'status', /Warning .*node2 .* drops packets above 1484 bytes/);
   for (const host of cluster.hosts) await host.run(['ip', 'link', 'set', 'eth0', 'mtu', '1484']);
   await eventually(async () =>
     assert.deepEqual([await mtuOf(first, 'web'), await mtuOf(second, 'db')], ['1376', '1376']),

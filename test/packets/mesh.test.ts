@@ -30,9 +30,7 @@ const OWN_PACKETS: Where = { program: 'to_overlay', device: 'uplink' };
 const rig = new Rig();
 const real = new RealArrivals(rig);
 before(() => real.open(['mesh', 'inside']));
-after(() => {
-  rig.close();
-});
+after(() => rig.close());
 
 function prepare(): void {
   rig.reset();

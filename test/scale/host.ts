@@ -10,6 +10,7 @@ import type { SubsystemDefinition } from '../../base/feature/subsystem-definitio
 import { networkLabel } from '../../base/identity/index.ts';
 import { withRetries } from '../../cluster/open-cluster.ts';
 import { dockerPluginSubsystem, ownNetworksSubsystem } from '../../driver/feature.ts';
+import { specOf } from '../../features/multi-host/definitions/hosts.test-support.ts';
 import {
   clusterSyncSubsystem,
   encryptionSubsystem,
@@ -34,7 +35,7 @@ import { endpointsSubsystem } from '../../network/subsystems/endpoints.ts';
 import { identitiesSubsystem } from '../../network/subsystems/identities.ts';
 import { networksSubsystem } from '../../network/subsystems/networks.ts';
 import { simulateDatapath } from './datapath.ts';
-import { NETWORK, SimulatedNetworks, spanned } from './networks.ts';
+import { NETWORK, SimulatedNetworks } from './networks.ts';
 
 export interface HostOptions {
   name: string;
@@ -105,7 +106,7 @@ export class SimulatedHost {
 
   /** Creates the network of the cluster, for all hosts. */
   async createNetwork(subnet: string): Promise<void> {
-    await this.#specs.create(spanned(subnet));
+    await this.#specs.create(specOf(NETWORK, subnet));
   }
 
   get hasNetwork(): boolean {

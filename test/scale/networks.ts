@@ -5,15 +5,6 @@ import type { Ipam } from '../../ipam/index.ts';
 
 export const NETWORK = 'shop';
 
-/** Returns the specification of a network that spans all hosts. */
-export function spanned(subnet: string): DockerNetworkSpec {
-  return {
-    ...{ Name: NETWORK, Driver: 'weir', EnableIPv6: false, Internal: false, Attachable: false },
-    IPAM: { Driver: 'weir', Config: [{ Subnet: subnet }] },
-    ...{ Options: { 'weir.span': 'cluster' }, Labels: {} },
-  };
-}
-
 export class SimulatedNetworks implements Pick<NetworkSpecs, keyof NetworkSpecs> {
   readonly #specs = new Map<string, DockerNetworkSpec>();
   readonly #networks: Networks;

@@ -52,9 +52,7 @@ async function openHost(context: TestContext) {
       },
     }),
   );
-  context.after(async () => {
-    containers.close();
-  });
+  context.after(() => containers.close());
   return { containers, endpoints, connected, confirmations };
 }
 

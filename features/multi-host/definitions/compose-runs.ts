@@ -14,7 +14,9 @@ const COMMANDS = new Set(['up', 'create', 'run', 'dial-stdio']);
 export function isComposeStarting({ Labels }: DockerNetworkSpec): boolean {
   if (!('com.docker.compose.project' in Labels)) return false;
   // `docker compose` runs for a moment before its plugin does.
-  const early = runsOfProgram('docker').filter(({ args }) => ['compose', 'system'].some((word) => args.includes(word)));
+  const early = runsOfProgram('docker').filter(({ args }) =>
+    ['compose', 'system'].some((word) => args.includes(word)),
+  );
   return [...early, ...runsOfProgram('docker-compose')].some(
     ({ args, seconds }) => seconds < STARTING_SECONDS && args.some((word) => COMMANDS.has(word)),
   );

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { withCommands } from '../../../base/command/fake-agent.test-support.ts';
+import { temporaryFolder } from '../../../base/core/folder.test-support.ts';
 import { request } from './flows.test-support.ts';
 import { addReport } from './report-command.ts';
 import type { Report } from './report.ts';
@@ -32,13 +32,13 @@ for (const isComplete of [true, false])
   });
 
 test("weir report does not take a removed container's short name for the start of another one's ID", async (t) => {
-  using folder = mkdtempDisposableSync(join(tmpdir(), 'weir-report-'));
-  writeFileSync(join(folder.path, 'docker'), '#!/bin/sh\necho db12cafe /other 2026-01-01T00:00:00Z\n', {
+  const folder = temporaryFolder();
+  writeFileSync(join(folder, 'docker'), '#!/bin/sh\necho db12cafe /other 2026-01-01T00:00:00Z\n', {
     mode: 0o755,
   });
   const path = process.env['PATH'];
   t.after(() => void (process.env['PATH'] = path));
-  process.env['PATH'] = folder.path;
+  process.env['PATH'] = folder;
   await using agent = await fakeAgent({
     'GET /v1/sandbox/starts': [],
     'GET /v1/flows/hosts': [],

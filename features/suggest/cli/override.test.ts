@@ -71,9 +71,7 @@ async function shop(t: TestContext) {
     'PATCH /v1/adoption': {},
   };
   const agent = await fakeAgent(answers);
-  t.after(async () => {
-    await agent[Symbol.asyncDispose]();
-  });
+  t.after(() => agent[Symbol.asyncDispose]());
   const [file, target] = [join(folder, 'compose.yaml'), join(folder, 'compose.override.yaml')];
   writeFileSync(file, 'name: shop\nservices:\n  web:\n    image: a\n  backup:\n    image: a\n');
   const recorded = (): api.WrittenRules => (agent.requests.at(-1)!.body as api.AdoptionChange).rules!;
