@@ -14,7 +14,12 @@ import { traceDenial } from './model/trace-request.ts';
 import { Traffic } from './model/traffic.ts';
 
 const DRAW_MS = 150;
-/** The page is drawn at least this often, also if nothing has arrived. */
+/**
+ * A pause is at least this many times as long as the last drawing took, so that a large map leaves the browser idle.
+ * An answer of the history ends it, because the user may be waiting for that.
+ */
+const IDLE_FACTOR = 10;
+/** The page is due for drawing this often, also if nothing has arrived. */
 const RATE_MS = 1000;
 const POLL_MS = 3000;
 /**
@@ -43,7 +48,7 @@ export class Live {
   readonly history = new HistoryReader(this.traffic, {
     read: (seconds) => get<Answer>(`v1/history?seconds=${seconds}`),
     nowMs: () => this.now,
-    onChange: () => this.#changed(),
+    onChange: () => this.#changed(0),
   });
   inventory: Inventory | undefined;
   /** Why the inventory is not current. */
@@ -65,7 +70,9 @@ export class Live {
   #isShown = false;
   /** Ends the current reading. Undefined while nobody looks at the data. */
   #reading: AbortController | undefined;
-  #isDrawPending = false;
+  #nextDraw: { atMs: number; timer: ReturnType<typeof setTimeout> } | undefined;
+  /** The time that the last drawing took. */
+  #drawMs = 0;
   #connectionsDueMs = 0;
   /** The host's clock minus the browser's, which may run on another machine. */
   #clockOffset = 0;
@@ -106,13 +113,21 @@ export class Live {
     this.traffic.allowedSince.addTrace(denial, verdict, startMs);
   }
 
-  #changed(): void {
-    if (this.#isDrawPending) return;
-    this.#isDrawPending = true;
-    setTimeout(() => {
-      this.#isDrawPending = false;
-      if (!document.hidden) this.onChange();
-    }, DRAW_MS);
+  #changed(pauseMs = this.#drawMs * IDLE_FACTOR): void {
+    const waitMs = Math.max(DRAW_MS, pauseMs);
+    const atMs = performance.now() + waitMs;
+    if (atMs >= (this.#nextDraw?.atMs ?? Infinity)) return;
+    clearTimeout(this.#nextDraw?.timer);
+    this.#nextDraw = { atMs, timer: setTimeout(() => void this.#draw(), waitMs) };
+  }
+
+  async #draw(): Promise<void> {
+    this.#nextDraw = undefined;
+    if (document.hidden) return;
+    const startMs = performance.now();
+    this.onChange();
+    await sleep(0); // Preact draws meanwhile.
+    this.#drawMs = performance.now() - startMs;
   }
 
   async #poll(signal: AbortSignal): Promise<void> {

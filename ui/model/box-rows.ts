@@ -5,6 +5,7 @@
  */
 import { parse } from 'tldts';
 import type { Edge } from './edge.ts';
+import { byNumber } from './flow-text.ts';
 import { type Box, type Folded, joinEdges, type Wire } from './fold.ts';
 import { outside, type Party } from './party.ts';
 import { byRank, needsAttention } from './thin-out.ts';
@@ -73,7 +74,7 @@ export function rowLimits(boxes: readonly Box[]): (box: Box) => number {
 const byName = (a: Wire, b: Wire): number =>
   Number(needsAttention(b)) - Number(needsAttention(a)) ||
   siteDomain(a.to).name.localeCompare(siteDomain(b.to).name) ||
-  a.id.localeCompare(b.id, 'en', { numeric: true });
+  byNumber(a.id, b.id);
 
 export function boxRows(box: Box, limit: number): BoxRows {
   const siteCount = countSites(box.sites);

@@ -7,7 +7,15 @@
  */
 import type { api } from '../../base/core/index.ts';
 import { type AllowedSince, requestKey } from './allowed-since.ts';
-import { DNS_PORT, type Outcome, flowOutcome, flowPortText, portText, requestText } from './flow-text.ts';
+import {
+  byNumber,
+  DNS_PORT,
+  type Outcome,
+  flowOutcome,
+  flowPortText,
+  portText,
+  requestText,
+} from './flow-text.ts';
 import { keep } from './keep.ts';
 import type { Party } from './party.ts';
 import { atLeast, connectionTrouble, sumTotals, type Totals, troubleText } from './totals.ts';
@@ -62,8 +70,6 @@ function flowCase(flow: api.Flow): string {
       : `${flow.reasonCode} ${requestText(flow)} ${JSON.stringify(requestKey(flow))}`;
   return `${flowPortText(flow)} ${flow.direction} ${request}`;
 }
-
-const byNumber = (a: string, b: string): number => a.localeCompare(b, 'en', { numeric: true });
 
 /**
  * A "part" in this class is an edge as the history reports it (`api.Edge`), which is for one port.

@@ -109,8 +109,14 @@ export function rateText(perSecond: number): string {
   return perSecond < 1000 ? `${Math.round(perSecond)}/s` : `${(perSecond / 1000).toFixed(1)}k/s`;
 }
 
+/** These are made once, because `toLocaleString` and `localeCompare` would make them again for each text of a large map. */
+const [NUMBERS, NATURAL] = [new Intl.NumberFormat('en'), new Intl.Collator('en', { numeric: true })];
+
+/** Compares texts with numbers in them, so that port 80 comes before port 443. */
+export const byNumber = (a: string, b: string): number => NATURAL.compare(a, b);
+
 export function counted(count: number, noun: string): string {
-  return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
+  return `${NUMBERS.format(count)} ${noun}${count === 1 ? '' : 's'}`;
 }
 
 const BYTE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
