@@ -103,17 +103,16 @@ for (const [version, program] of Object.entries({
     },
   );
 
-project.test('a new network appears although Compose is attached to another project', async (host) => {
+project.test('a network comes and goes although Compose is attached to another project', async (host) => {
   const attached = other.compose('-p', 'attached', '-f', fileOn(other, 1400), 'up');
   await until('it runs', async () => (await other.docker('ps')).includes('attached'));
   const infra = (...words: string[]) => host.compose('-p', 'infra', '-f', fileOn(host, 1400), ...words);
   await infra('up', '-d');
-  await until('it appears', async () => (await other.docker('network', 'ls')).includes('infra'), 7_000);
-  await Promise.all([
-    infra('down'),
-    other.compose('-p', 'attached', '-f', fileOn(other, 1400), 'down'),
-    attached,
-  ]);
+  await until('it appears', async () => (await other.docker('network', 'ls')).includes('infra'));
+  await infra('down');
+  await Promise.all([other.compose('-p', 'attached', '-f', fileOn(other, 1400), 'down'), attached]);
+  for (const each of cluster.hosts)
+    await until('it is removed', async () => !(await each.docker('network', 'ls')).includes('infra'));
 });
 
 project.test('changed options are refused while another host has containers', async (host) => {

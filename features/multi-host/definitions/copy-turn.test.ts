@@ -100,10 +100,17 @@ test('Compose creates its unchanged networks again while other hosts use one of 
   assert.match(await run('shop'), /^10\.210\.9\./);
 });
 
-test('a network that another host has removed stays for a Compose that starts its project', async () => {
-  const { compare, shared, named } = await open(OF_COMPOSE);
-  await compare();
-  await shared.delete('networks/shop');
-  await beside('docker-compose up', compare);
-  assert.deepEqual([named('shop').length, (await shared.list('networks/')).length], [1, 1]);
+test('a network that another host has removed stays for a starting Compose, and then only if it is used', async () => {
+  for (const use of [{}, { isUsed: true }, { users: ['b'] }]) {
+    const left = Object.keys(use).length;
+    const { compare, cluster, docker, shared, state } = await open(OF_COMPOSE);
+    const counts = async () => [docker.specs.has('a-1') ? 1 : 0, (await shared.list('networks/')).length];
+    await compare();
+    await shared.delete('networks/shop');
+    await beside('docker-compose up', () => compare().then(compare));
+    assert.deepEqual([await counts(), cluster.isWaiting], [[1, 1], true]); // oxfmt-ignore
+    Object.assign(state, use);
+    await compare();
+    assert.deepEqual([await counts(), cluster.isWaiting], [[left, left], false]); // oxfmt-ignore
+  }
 });

@@ -31,8 +31,8 @@ import {
   type NetworkSpecs,
   usedSubnets,
 } from '../../../network/endpoint/index.ts';
-import { isComposeStarting } from './compose-runs.ts';
 import { CopyTurn } from './copy-turn.ts';
+import { KeptNetworks } from './kept-networks.ts';
 import {
   type Common,
   COPY_LABEL,
@@ -115,6 +115,7 @@ export class ClusterNetworks {
   /** The IDs of the networks that have adopted the cluster's subnets (subnets.ts) and have had no container yet. */
   readonly #idle = new Set<string>();
   readonly #turn: CopyTurn;
+  readonly #kept: KeptNetworks;
   /** Whether a copy has to wait, because a client is creating networks. */
   #isCopyDue = false;
   /** Whether this host has got the cluster's networks since its start, or has found that it cannot. */
@@ -123,6 +124,7 @@ export class ClusterNetworks {
   constructor(options: ClusterNetworksOptions) {
     this.#options = options;
     this.#turn = new CopyTurn({ ...options, clock: options.clock ?? monotonicClock });
+    this.#kept = new KeptNetworks(options);
   }
 
   /** Why networks of the cluster differ on this host. */
@@ -135,7 +137,7 @@ export class ClusterNetworks {
 
   /** Whether `compare` has work left that no change announces. */
   get isWaiting(): boolean {
-    return this.#isCopyDue || this.#idle.size > 0;
+    return this.#isCopyDue || this.#idle.size > 0 || !this.#kept.isEmpty;
   }
 
   /** Whether a network gets a further subnet when it is full. */
@@ -221,6 +223,7 @@ export class ClusterNetworks {
 
   async #compareAll(wanted: ReadonlyMap<string, SharedNetwork>): Promise<void> {
     const { networks } = this.#options;
+    await this.#kept.removeUnused();
     for (const network of [...this.#common.values()])
       if (networks.find(network.id) === undefined) await this.#removeFromCluster(network);
     for (const id of this.#idle) if (networks.find(id) === undefined) this.#idle.delete(id);
@@ -401,8 +404,7 @@ export class ClusterNetworks {
       if ((await shared.get(PREFIX + name)) !== undefined) return; // the watch is behind
       try {
         if (isUsedHere(network)) throw new Error('this host has containers on it');
-        if (await docker.read(id).then(isComposeStarting, () => false))
-          throw new Error('Compose may be starting its project');
+        if (await this.#kept.keep(network)) throw new Error('Compose may be starting its project');
         await docker.remove(id);
         return;
       } catch (error) {
