@@ -1,6 +1,6 @@
 /** A real agent refuses each kind of change that would cut an open SSH connection, or open all ports. */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { after, afterEach, before, describe, test } from 'node:test';
 import { Client } from '../../base/command/index.ts';
 import { eventually } from '../../base/core/wait.test-support.ts';
@@ -50,6 +50,10 @@ describe('with an open SSH connection', () => {
   afterEach(() => crowd.setPolicy([], FORCED));
   after(async () => {
     for (const each of [session, server]) each[Symbol.dispose]();
+    await crowd.stop('SIGKILL');
+    // The cluster has a public address, and so encrypts. wireguard-go runs until its device is deleted.
+    for (const namespace of ['/proc/self/ns/net', world.namespace])
+      spawnSync('nsenter', [`--net=${namespace}`, 'ip', 'link', 'delete', 'weir-wg1']);
     for (const each of [crowd, world]) await each[Symbol.asyncDispose]();
   });
 
