@@ -3,7 +3,7 @@
  * `#view=flows&port=443`, so that a reload or a link shows the same page. "Address" means the browser's address here,
  * not an IP address.
  */
-import { useEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 
 export type Parameters = Readonly<Record<string, string | undefined>>;
 
@@ -25,7 +25,7 @@ export const containerLink = (name: string): string => linkTo({ view: 'container
 
 export function useAddress(): Address {
   const [values, setValues] = useState(read);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const update = (): void => setValues(read());
     addEventListener('hashchange', update);
     return () => removeEventListener('hashchange', update);
