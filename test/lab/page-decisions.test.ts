@@ -193,8 +193,12 @@ test('leaving the live views ends the stream, which would hold one of the six co
 });
 
 test('an entry is added on the page of its container, allowed as a pattern, and edited in the file', async (host) => {
+  // The entry is typed before the contacts arrive. They move its button, so that an earlier tap could miss it.
+  const typed = Promise.withResolvers<void>();
+  await browser.page.route(/activity/, (route) => typed.promise.then(() => route.continue()), { times: 1 });
   await open('view=container&name=shop/web');
-  await browser.page.getByLabel('New entry').fill('files.example:8000');
+  await browser.page.getByLabel('New entry').fill('files.example:8000').then(typed.resolve);
+  for (const loaded of ['It is contacted by', 'api.example:8000/tcp']) await shows(loaded);
   await button('Add outgoing').tap();
   await agree(/files\.example:8000/, 'Add', 'Added: shop/web');
   assert.ok(await isNameRefused(host, WEB, 'a1.cdn.example'));
