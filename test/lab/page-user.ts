@@ -1,4 +1,5 @@
 /** What a user does on the permanent page, by touch on a phone and with the mouse on a desktop. */
+import assert from 'node:assert/strict';
 import type { Locator, Page } from 'playwright-core';
 import { PHONE, type Visit } from './browser.ts';
 
@@ -33,7 +34,8 @@ export class PageUser {
   /** Agrees to the dialog, which must show a text first, and waits for the message. */
   readonly agree = async (plan: RegExp, verb: string, done: string): Promise<void> => {
     const dialog = this.#page.getByRole('dialog');
-    await dialog.getByText(plan).first().waitFor();
+    const planned = dialog.getByText(plan).first().waitFor();
+    await planned.catch(async () => assert.fail(`no ${plan} in: ${await this.#page.innerText('body')}`));
     await this.press(dialog.getByRole('button', { name: verb, exact: true }));
     await this.reports(done);
   };
