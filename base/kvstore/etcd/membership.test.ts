@@ -21,7 +21,7 @@ async function start(
   return { server, members, store };
 }
 
-test('a member is added as a learner, can be removed, and after its promotion votes and can move', async (t) => {
+test('a member is added as a learner, can be removed even twice, and after its promotion votes and can move', async (t) => {
   const { server, members, store } = await start(t);
   const [first] = await members.list();
   const others = async () => (await members.list()).filter(({ id }) => id !== first!.id);
@@ -29,7 +29,8 @@ test('a member is added as a learner, can be removed, and after its promotion vo
   const freeUrl = async (): Promise<string> => `http://127.0.0.1:${await reservePort()}`;
   const peerUrl = await freeUrl();
   await members.add(await freeUrl()); // etcd refuses the URL of a removed member within the same second
-  await members.remove((await others())[0]!.id);
+  const [removed] = await others();
+  for (let times = 0; times < 2; times++) await members.remove(removed!.id);
   assert.deepEqual(await others(), []);
 
   await members.add(peerUrl);

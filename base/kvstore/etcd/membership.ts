@@ -88,8 +88,16 @@ export class EtcdMembership {
     await this.#call(`move a member to ${peerUrl}`, () => this.#client.cluster.memberUpdate(request));
   }
 
+  /**
+   * Also resolves if the member is gone already. A member that removes itself can stop before it answers, and the client
+   * then repeats the request at another one.
+   */
   async remove(id: string): Promise<void> {
-    await this.#call('remove a member', () => this.#client.cluster.memberRemove({ ID: id }));
+    await this.#call('remove a member', () =>
+      this.#client.cluster.memberRemove({ ID: id }).catch((error: unknown) => {
+        if (!describeError(error).includes('member not found')) throw error;
+      }),
+    );
   }
 
   /** Returns the state of the member at a URL. Rejects if it does not answer. */
