@@ -101,14 +101,14 @@ test('Compose creates its unchanged networks again while other hosts use one of 
 });
 
 test('a network that another host has removed stays for a starting Compose, and then only if it is used', async () => {
-  for (const use of [{}, { isUsed: true }, { users: ['b'] }]) {
-    const left = Object.keys(use).length;
+  const cases = [['down', {}, 0, 0], ['up', {}, 1, 0], ['up', { isUsed: true }, 1, 1], ['up', { users: ['b'] }, 1, 1]] as const; // oxfmt-ignore
+  for (const [command, use, kept, left] of cases) {
     const { compare, cluster, docker, shared, state } = await open(OF_COMPOSE);
     const counts = async () => [docker.specs.has('a-1') ? 1 : 0, (await shared.list('networks/')).length];
     await compare();
     await shared.delete('networks/shop');
-    await beside('docker-compose up', () => compare().then(compare));
-    assert.deepEqual([await counts(), cluster.isWaiting], [[1, 1], true]); // oxfmt-ignore
+    await beside(`docker-compose ${command}`, () => (kept === 1 ? compare().then(compare) : compare()));
+    assert.deepEqual([await counts(), cluster.isWaiting], [[kept, kept], kept === 1]); // oxfmt-ignore
     Object.assign(state, use);
     await compare();
     assert.deepEqual([await counts(), cluster.isWaiting], [[left, left], false]); // oxfmt-ignore
